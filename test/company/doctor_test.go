@@ -34,6 +34,7 @@ func (c company) doctor() {
 	}
 	working := all("passed")
 	working["starters"], working["sandboxes' proxy"], working["model "+cluster.Model] = "passed", "passed", "passed"
+	working["proxy's deny rules"] = "passed"
 	working["registry docker.io"], working["sign-on"] = "have the proxy allow this host", "sso.issuer" // the site is no provider
 	run(working)
 	run(all("password in outbound.proxy"), "PADDOCK_OUTBOUND_PROXY="+strings.Replace(c.Squid.URL, "paddock:", "another:", 1))

@@ -66,10 +66,14 @@ func (svc *Service) serveRetire(r *http.Request, req client.RuntimeRetireRequest
 // check returns why a version cannot be retired.
 func (svc *Service) check(s *survey, version string, force bool) error {
 	if s.versions[version] == nil {
-		return &fault.Error{Code: fault.InvalidInput, Message: fmt.Sprintf("the installation has no runtime %.100q", version), Remedy: "see `paddock runtime list --everywhere`"}
+		return &fault.Error{
+			Code: fault.InvalidInput, Message: fmt.Sprintf("the installation has no runtime %.100q", version),
+			Remedy: "see `paddock runtime list --everywhere`",
+		}
 	}
 	conflict := func(why string, names []string, remedy string) error {
-		return &fault.Error{Code: fault.StateConflict, Message: "runtime " + version + " " + why + fault.ClipEnd(strings.Join(names, ", "), maxNamed), Remedy: remedy}
+		message := "runtime " + version + " " + why + fault.ClipEnd(strings.Join(names, ", "), maxNamed)
+		return &fault.Error{Code: fault.StateConflict, Message: message, Remedy: remedy}
 	}
 	runtime := s.view(version)
 	var needing, unchecked []string
@@ -89,9 +93,11 @@ func (svc *Service) check(s *survey, version string, force bool) error {
 	case force:
 		return nil
 	case len(needing) > 0:
-		return conflict("is needed by ", needing, "see all with `paddock runtime list --everywhere`; resume the sandboxes with --files-only and delete the snapshots, or give up their memory with --force")
+		return conflict("is needed by ", needing, "see all with `paddock runtime list --everywhere`; "+
+			"resume the sandboxes with --files-only and delete the snapshots, or give up their memory with --force")
 	case len(unchecked) > 0:
-		return conflict("may be needed on hosts that could not be asked: ", unchecked, "see the reasons with `paddock runtime list --everywhere`, or add --force")
+		return conflict("may be needed on hosts that could not be asked: ", unchecked,
+			"see the reasons with `paddock runtime list --everywhere`, or add --force")
 	}
 	return nil
 }

@@ -41,8 +41,10 @@ type retiredList struct {
 // Routes returns the routes of runtimes.
 func (svc *Service) Routes() []httpapi.Route {
 	return httpapi.Tagged("installation",
-		httpapi.Operator.Route("GET", roleapi.PathRuntimes, "List the versions of runsc, with the sandboxes and snapshots that need each.", httpapi.NoBody(svc.serveList)),
-		httpapi.Operator.Route("POST", roleapi.PathRuntimes+"/{version}/retire", "Retire a version of runsc for all present and future hosts. This cannot be undone.",
+		httpapi.Operator.Route("GET", roleapi.PathRuntimes, "List the versions of runsc, with the sandboxes and snapshots that need each.",
+			httpapi.NoBody(svc.serveList)),
+		httpapi.Operator.Route("POST", roleapi.PathRuntimes+"/{version}/retire",
+			"Retire a version of runsc for all present and future hosts. This cannot be undone.",
 			httpapi.JSON(httpapi.Strict, svc.serveRetire)),
 	)
 }

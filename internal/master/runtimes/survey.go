@@ -135,12 +135,15 @@ func (s *survey) view(version string) client.Runtime {
 	})
 	listed := append([]client.RuntimeUse{}, all[:min(len(all), maxListed)]...)
 	return client.Runtime{
-		Version: version, Retired: u.retired, InstalledOn: slices.Sorted(slices.Values(u.installedOn)), NeededBy: listed, Omitted: len(all) - len(listed),
+		Version: version, Retired: u.retired, InstalledOn: slices.Sorted(slices.Values(u.installedOn)),
+		NeededBy: listed, Omitted: len(all) - len(listed),
 	}
 }
 
+type hostCall func(context.Context, host.ID, hostpb.HostServiceClient) error
+
 // callHosts makes a call to every host, and returns those for which it failed.
-func (svc *Service) callHosts(ctx context.Context, s *survey, call func(context.Context, host.ID, hostpb.HostServiceClient) error) (failed []client.UncheckedHost) {
+func (svc *Service) callHosts(ctx context.Context, s *survey, call hostCall) (failed []client.UncheckedHost) {
 	ctx, cancel := context.WithTimeout(ctx, hostsTimeout)
 	defer cancel()
 	reasons := make([]string, len(s.hosts))

@@ -14,7 +14,8 @@ const forTests = "tests"
 // If the tenant has none left, it charges nothing and returns how long the tenant must wait.
 func CountWebhookTest(ctx context.Context, tx *store.Tx, owner string, burst int, interval time.Duration) (wait time.Duration, _ error) {
 	var fullUS int64
-	found, err := tx.Row(ctx, `SELECT full_us FROM event_budget WHERE tenant_id = ? AND purpose = ?`+tx.ForUpdate(), []any{owner, forTests}, &fullUS)
+	found, err := tx.Row(ctx, `SELECT full_us FROM event_budget WHERE tenant_id = ? AND purpose = ?`+tx.ForUpdate(),
+		[]any{owner, forTests}, &fullUS)
 	if err != nil {
 		return 0, err
 	}
@@ -23,7 +24,8 @@ func CountWebhookTest(ctx context.Context, tx *store.Tx, owner string, burst int
 		return wait, nil
 	}
 	if !found {
-		return 0, tx.Insert(ctx, store.ErrLostRace, `INSERT INTO event_budget (tenant_id, purpose, full_us, omitted) VALUES (?, ?, ?, 0)`, owner, forTests, full.UnixMicro())
+		return 0, tx.Insert(ctx, store.ErrLostRace, `INSERT INTO event_budget (tenant_id, purpose, full_us, omitted) VALUES (?, ?, ?, 0)`,
+			owner, forTests, full.UnixMicro())
 	}
 	_, err = tx.Exec(ctx, `UPDATE event_budget SET full_us = ? WHERE tenant_id = ? AND purpose = ?`, full.UnixMicro(), owner, forTests)
 	return 0, err

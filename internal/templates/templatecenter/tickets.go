@@ -35,7 +35,11 @@ func (c *Center) authorize(r *http.Request, allow func(tickets) error) (none tem
 	if err := template.CheckID(id); err != nil {
 		return none, err
 	}
-	t := tickets{token: cmp.Or(r.Header.Get(roleapi.HeaderArtifactToken), query.Get("token")), packToken: query.Get(roleapi.QueryPackToken), secrets: &c.cfg.Auth}
+	t := tickets{
+		token:     cmp.Or(r.Header.Get(roleapi.HeaderArtifactToken), query.Get("token")),
+		packToken: query.Get(roleapi.QueryPackToken),
+		secrets:   &c.cfg.Auth,
+	}
 	if t.token == "" {
 		return none, fault.New(fault.TokenRejected, "download of artifact %s", id)
 	}
