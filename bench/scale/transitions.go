@@ -83,7 +83,7 @@ func (c *cluster) cycle(ctx context.Context) cost {
 		created, err := c.create(ctx)
 		if err == nil {
 			h := hosts[created.HostID]
-			queues[i] = append(queues[i], agent{created.SandboxID, h, h.Idle(created.SandboxID)})
+			queues[i] = append(queues[i], agent{created.SandboxID, h, h.MarkIdle(created.SandboxID)})
 		}
 		return err
 	})
@@ -96,7 +96,7 @@ func (c *cluster) cycle(ctx context.Context) cost {
 		}
 		api, _ := c.api()
 		_, err := api.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: a.id})
-		a.paused = a.host.Idle(a.id)
+		a.paused = a.host.MarkIdle(a.id)
 		queues[i] = append(queues[i][1:], a)
 		return err
 	}

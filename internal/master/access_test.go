@@ -100,19 +100,19 @@ func TestInfoShowsWhatTheHostReportsNow(t *testing.T) {
 		cancel()
 		must(t, idle.Run(ctx)) // closes its connections
 	})
-	h.set(func(h *fakeHost) { h.boxes[id].StartExit = &hostpb.StartExit{ExitCode: 7} })
+	h.set(func(h *fakeHost) { h.Sandboxes[id].StartExit = &hostpb.StartExit{ExitCode: 7} })
 	if s := r.info(id); s.Status != "RUNNING" || s.StartExit == nil || s.StartExit.Code != 7 {
 		t.Errorf("after the start command ended: %+v", s)
 	}
 	h.set(func(h *fakeHost) {
-		h.life.before = func(string, string) error { return fault.New(fault.HostUnreachable, "down") }
+		h.before = func(string, string) error { return fault.New(fault.HostUnreachable, "down") }
 	})
 	if s := r.info(id); s.Status != "RUNNING" {
 		t.Errorf("while the host does not respond: %+v", s)
 	}
 	h.set(func(h *fakeHost) {
-		h.life.before = nil
-		h.boxes[id].State, h.boxes[id].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "oom"
+		h.before = nil
+		h.Sandboxes[id].State, h.Sandboxes[id].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "oom"
 	})
 	if token, err := roleapi.NewHostClient(r.front.URL, hostToken).GuestToken(t.Context(), id, apiKey); token == "" || err != nil || r.state(id) != sandbox.Running {
 		t.Errorf("the proxy's lookup of the token must not ask the host: %q, %v, %s", token, err, r.state(id))

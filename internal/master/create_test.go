@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/fakehost"
 	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -97,7 +98,7 @@ func TestATemplateBecomesASandbox(t *testing.T) {
 		if strings.Join(q.GetCommand(), " ") != "serve -p 80" || q.GetWorkingDir() != "/srv" || q.GetUser() != "worker" || len(q.GetExposedPorts()) != 1 || q.GetWritableBytes() != 64<<20 || q.GetMetadata()["job"] != "7" {
 			t.Errorf("host got %+v", q)
 		}
-		if got := resourcesOf(q.GetResources()); got != (host.Resources{MilliCPU: 250, MemBytes: 128 << 20, DiskBytes: 64 << 20, Slots: 1}) {
+		if got := fakehost.ResourcesOf(q.GetResources()); got != (host.Resources{MilliCPU: 250, MemBytes: 128 << 20, DiskBytes: 64 << 20, Slots: 1}) {
 			t.Errorf("resources %+v", got)
 		}
 		s, err := r.api.GetSandbox(t.Context(), a.SandboxID)
@@ -198,7 +199,7 @@ func TestAFullFleetIsToldWithCounts(t *testing.T) {
 	// The hosts know better than the master: also then it is room that lacks.
 	for _, h := range hosts {
 		h.set(func(h *fakeHost) {
-			h.boxes = nil // so that the master takes it for empty
+			clear(h.Sandboxes) // so that the master takes it for empty
 			h.create = func(context.Context) error { return fault.New(fault.InsufficientCapacity, "admission") }
 		})
 	}

@@ -120,9 +120,9 @@ func TestAHangingHostDoesNotHoldUpTheRest(t *testing.T) {
 	testkit.Eventually(t, "the others have it", func() bool {
 		n := 0
 		for _, h := range hosts {
-			h.mu.Lock()
-			n += len(h.artifacts)
-			h.mu.Unlock()
+			h.Lock()
+			n += len(h.Artifacts)
+			h.Unlock()
 		}
 		return n == 2
 	})
@@ -160,8 +160,8 @@ func TestDownloadsComeFromTheConfiguredAddress(t *testing.T) {
 // asked returns the first request to hold an artifact.
 func (h *fakeHost) asked(t *testing.T) *hostpb.EnsureArtifactRequest {
 	t.Helper()
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.Lock()
+	defer h.Unlock()
 	if len(h.ensured) == 0 {
 		t.Fatalf("host %s was never asked", h.id)
 	}

@@ -18,7 +18,7 @@ func TestASandboxGoesToAHostWithItsDriver(t *testing.T) {
 	both := r.host(1, plenty, "runsc", "oci")
 	r.template(alias("trusted"), func(q *client.FromImageRequest) { q.Driver = "oci" })
 	plain.set(func(h *fakeHost) {
-		if len(h.artifacts) > 0 {
+		if len(h.Artifacts) > 0 {
 			t.Error("the template was distributed to a host without its driver")
 		}
 	})
@@ -34,9 +34,7 @@ func TestASandboxGoesToAHostWithItsDriver(t *testing.T) {
 		{"trusted", "runsc", "runsc"},
 	} {
 		id := r.live(func(q *client.SandboxCreateRequest) { q.TemplateID, q.Driver = c.template, c.asked })
-		var onPlain, onBoth string
-		plain.set(func(h *fakeHost) { onPlain = h.boxes[id].GetDriver() })
-		both.set(func(h *fakeHost) { onBoth = h.boxes[id].GetDriver() })
+		onPlain, onBoth := plain.box(id).GetDriver(), both.box(id).GetDriver()
 		if onPlain+onBoth != c.want || onPlain == "oci" {
 			t.Errorf("%+v: %q on the host with runsc alone, %q on the other", c, onPlain, onBoth)
 		}

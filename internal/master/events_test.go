@@ -239,7 +239,7 @@ func TestEventsOfAPauseByTheHost(t *testing.T) {
 	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
-	h.set(func(h *fakeHost) { h.boxes[id].State = boxPaused })
+	h.set(func(h *fakeHost) { h.Sandboxes[id].State = boxPaused })
 	r.stands(id, "PAUSED")
 	must(t, errOf(r.api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: id})))
 	for name, want := range map[string]string{"sandbox.pausing": "host", "sandbox.paused": "host", "sandbox.resuming": "request"} {

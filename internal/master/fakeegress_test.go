@@ -3,25 +3,23 @@ package master_test
 import (
 	"context"
 
-	"google.golang.org/grpc"
-
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
 // recordSecrets keeps the newest secrets of each sandbox.
-func (h *fakeHost) recordSecrets(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-	resp, err := next(ctx, req)
-	if q, ok := req.(interface {
+func (h *fakeHost) recordSecrets(request any) {
+	q, ok := request.(interface {
 		GetSandboxId() string
 		GetSecrets() *hostpb.EgressSecrets
-	}); ok && err == nil {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if q.GetSecrets().GetVersion() >= h.secretsOf(q.GetSandboxId()).GetVersion() {
-			h.secrets.Store(q.GetSandboxId(), q.GetSecrets())
-		}
+	})
+	if !ok {
+		return
 	}
-	return resp, err
+	h.Lock()
+	defer h.Unlock()
+	if q.GetSecrets().GetVersion() >= h.secretsOf(q.GetSandboxId()).GetVersion() {
+		h.secrets.Store(q.GetSandboxId(), q.GetSecrets())
+	}
 }
 
 func (h *fakeHost) secretsOf(id string) *hostpb.EgressSecrets {

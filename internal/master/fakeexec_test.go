@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"syscall"
@@ -13,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
-// What a fakeHost does inside its sandboxes: programs, files and ports.
+// These calls replace those of the shared fake host with fixed programs, logs and failures, for the tests of streams.
 
 // Exec knows four programs: echo, cat, fail and sleep, which a signal ends.
 func (h *fakeHost) Exec(stream hostpb.HostService_ExecServer) error {
@@ -70,8 +71,6 @@ func (h *fakeHost) exec(stream hostpb.HostService_ExecServer) error {
 
 // Signal ends the program that sleeps.
 func (h *fakeHost) Signal(_ context.Context, q *hostpb.SignalRequest) (*hostpb.SignalResponse, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	switch {
 	case q.GetPid() == 0 || q.GetSignal() == 0:
 		return nil, serve.GRPCError(fault.New(fault.InvalidInput, "signal %d to process %d", q.GetSignal(), q.GetPid()))
@@ -85,9 +84,9 @@ func (h *fakeHost) Signal(_ context.Context, q *hostpb.SignalRequest) (*hostpb.S
 
 // ReadFile hands out what WriteFile took.
 func (h *fakeHost) ReadFile(q *hostpb.ReadFileRequest, stream hostpb.HostService_ReadFileServer) error {
-	h.mu.Lock()
+	h.Lock()
 	data, ok := h.files[q.GetPath()]
-	h.mu.Unlock()
+	h.Unlock()
 	if !ok {
 		return serve.GRPCError(fault.New(fault.FileNotFound, "%s", q.GetPath()))
 	}
@@ -158,4 +157,48 @@ func (h *fakeHost) Forward(stream hostpb.HostService_ForwardServer) error {
 			return err
 		}
 	}
+}
+
+func (h *fakeHost) StatSandboxes(_ context.Context, q *hostpb.StatSandboxesRequest) (*hostpb.StatSandboxesResponse, error) {
+	answer := &hostpb.StatSandboxesResponse{}
+	for _, id := range slices.Sorted(maps.Keys(h.Sandboxes)) {
+		if len(q.GetSandboxIds()) == 0 || slices.Contains(q.GetSandboxIds(), id) {
+			answer.Sandboxes = append(answer.Sandboxes, &hostpb.SandboxStats{SandboxId: id, CpuUs: 7, MemBytes: 1 << 20})
+		}
+	}
+	return answer, nil
+}
+
+// ReadLogs has three lines, and with follow one more that comes later.
+func (h *fakeHost) ReadLogs(q *hostpb.ReadLogsRequest, stream hostpb.HostService_ReadLogsServer) error {
+	h.Lock()
+	_, ok := h.Sandboxes[q.GetSandboxId()]
+	h.Unlock()
+	if !ok {
+		return serve.GRPCError(fault.New(fault.SandboxNotFound, "sandbox %s", q.GetSandboxId()))
+	}
+	lines := []string{"one\n", "two\n", "three\n"}
+	if n := int(q.GetTail()); n > 0 && n < len(lines) {
+		lines = lines[len(lines)-n:]
+	}
+	if q.GetFollow() {
+		lines = append(lines, "later\n")
+	}
+	for _, line := range lines {
+		if err := stream.Send(&hostpb.ReadLogsResponse{Data: []byte(line)}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ExportRoot has a root of a few bytes.
+func (h *fakeHost) ExportRoot(q *hostpb.ExportRootRequest, stream hostpb.HostService_ExportRootServer) error {
+	h.count("export")
+	for _, part := range []string{"root of ", q.GetSandboxId(), q.GetSnapshotId()} {
+		if err := stream.Send(&hostpb.ExportRootResponse{Data: []byte(part)}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

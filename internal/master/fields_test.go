@@ -39,8 +39,8 @@ func (r *rig) post(path, body string, out any) int {
 
 // orders returns the sandboxes that a host was asked for.
 func (h *fakeHost) orders() []*hostpb.CreateSandboxRequest {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.Lock()
+	defer h.Unlock()
 	return slices.Clone(h.created)
 }
 
@@ -330,7 +330,7 @@ func TestATemplateOfAnArtifactIsRefused(t *testing.T) {
 	// One that no host takes leaves nothing either, but its job.
 	hosts[0].set(func(h *fakeHost) {
 		h.ensure = func(context.Context) error { return fault.New(fault.DiskFull, "its disk") }
-		h.artifacts = map[string]bool{}
+		h.Artifacts = map[string]bool{}
 	})
 	var e client.Envelope
 	if r.post(roleapi.PathTemplate, whole(id, `"alias": "failed"`), &e); e.Error == nil {

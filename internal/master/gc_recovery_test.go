@@ -32,10 +32,10 @@ func TestHostsDropOnlyDeletedOrDiscardedArtifacts(t *testing.T) {
 	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	h, unknown, deleted := hosts[0], template.ArtifactIDOf(sum([]byte("unknown"))), template.ArtifactIDOf(sum([]byte("deleted")))
-	h.set(func(h *fakeHost) { h.artifacts[string(unknown)] = true })
+	h.set(func(h *fakeHost) { h.Artifacts[string(unknown)] = true })
 	r.update(func(ctx context.Context, tx *store.Tx) error { return templatedb.PutTombstone(ctx, tx, deleted) })
 	for range 2 { // so that one pass is complete
-		h.set(func(h *fakeHost) { h.artifacts[string(deleted)] = true })
+		h.set(func(h *fakeHost) { h.Artifacts[string(deleted)] = true })
 		testkit.Eventually(t, "the removal of the deleted artifact", func() bool { return !h.holds(string(deleted)) })
 	}
 	if !h.holds(string(unknown)) {

@@ -42,7 +42,7 @@ func (r *rig) leave(name string, h *fakeHost, age time.Duration) template.Artifa
 		return err
 	}))
 	if h != nil {
-		h.set(func(h *fakeHost) { h.artifacts[string(a.ID)] = true })
+		h.set(func(h *fakeHost) { h.Artifacts[string(a.ID)] = true })
 	}
 	return a
 }
@@ -191,7 +191,7 @@ func TestOrphanRowsGo(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty, func(c *config.Config) { c.Master.HostStaleAfter = time.Minute })
 		stray := template.ArtifactIDOf(sum([]byte("of no row")))
-		hosts[0].set(func(h *fakeHost) { h.artifacts[string(stray)] = true })
+		hosts[0].set(func(h *fakeHost) { h.Artifacts[string(stray)] = true })
 		must(t, r.db.Update(t.Context(), func(tx *store.Tx) error {
 			ctx := t.Context()
 			if _, err := templatedb.AddReplica(ctx, tx, template.Replica{TemplateID: "tpl-gone", HostID: hosts[0].id}); err != nil {

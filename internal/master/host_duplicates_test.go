@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/fakehost"
 	"github.com/paddock-dev/paddock/test/testkit"
 )
 
@@ -16,9 +17,8 @@ func withMachine(t *testing.T, dsn string, machine host.Machine, change ...func(
 	r := newRig(t, dsn, patientCreates)
 	r.start(change...)
 	h := r.hostWith(0, func(h *fakeHost) {
-		h.origin.Machine, h.drivers, h.volumeDrivers, h.volumes = machine, []string{"runsc"}, []string{"runsc"}, map[string]int64{}
+		h.Origin.Machine, h.drivers, h.volumeDrivers, h.Volumes = machine, []string{"runsc"}, []string{"runsc"}, map[string]*fakehost.Volume{}
 	})
-	h.set(func(h *fakeHost) { h.origin.HasData = machine != "" })
 	r.template(alias("box"))
 	return r, h
 }
@@ -71,7 +71,7 @@ func TestADuplicateHostIDIsRefused(t *testing.T) {
 			r.start(startedLongAgo)
 			refused(t, h.claimID(c.duplicate, c.ip), fault.HostIDTaken)
 			if c.real != "" {
-				h.set(func(h *fakeHost) { h.origin.Machine = "a/3" })
+				h.set(func(h *fakeHost) { h.Origin.Machine = "a/3" })
 			}
 			h.back()
 			must(t, h.register(ctx))

@@ -141,7 +141,7 @@ func TestASweepIsNotHeldUp(t *testing.T) {
 	var asked atomic.Int64
 	h.set(func(h *fakeHost) {
 		h.holdOn = func(ctx context.Context) { asked.Add(1); <-ctx.Done() }
-		delete(h.boxes, id)
+		delete(h.Sandboxes, id)
 	})
 	testkit.Eventually(t, "the first is ended", func() bool { return r.state(id) == sandbox.Terminated })
 	other, err := r.create("base")
@@ -157,7 +157,7 @@ func TestASweepIsNotHeldUp(t *testing.T) {
 		}
 		return asked.Load() > 1
 	})
-	h.set(func(h *fakeHost) { delete(h.boxes, other.SandboxID) })
+	h.set(func(h *fakeHost) { delete(h.Sandboxes, other.SandboxID) })
 	testkit.Eventually(t, "the other is ended", func() bool { return r.state(other.SandboxID) == sandbox.Terminated })
 }
 
@@ -229,7 +229,7 @@ func TestAHostThatFallsSilentIsFoundOut(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
 	through := newTunnel(t, h.address())
 	h.hush()
-	h.set(func(h *fakeHost) { h.port, h.origin.Machine = through.port(), "a/1" }) // both addresses show one machine
+	h.set(func(h *fakeHost) { h.port, h.Origin.Machine = through.port(), "a/1" }) // both addresses show one machine
 	must(t, h.register(t.Context()))
 	must(t, h.say(t.Context()))
 	// A sweep that still has the old address closes the connection to the new one.

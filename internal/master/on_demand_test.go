@@ -38,7 +38,7 @@ func (r *rig) cacheHost(i int) *fakeHost {
 	return r.hostWith(i, func(h *fakeHost) { h.templateCache = true })
 }
 
-func evictAll(h *fakeHost) { clear(h.artifacts) }
+func evictAll(h *fakeHost) { clear(h.Artifacts) }
 
 func failFetches(code *fault.Code) func(*fakeHost) {
 	return func(h *fakeHost) {
@@ -247,8 +247,8 @@ func TestCreatesPreferAHostWithMostOfTheImage(t *testing.T) {
 		})
 		i := slices.IndexFunc(hosts, func(h *fakeHost) bool { return h.holds(job.ArtifactID) })
 		holder, near, far := hosts[i], hosts[(i+1)%4], hosts[(i+2)%4]
-		near.set(func(h *fakeHost) { h.artifacts["rfs-near"] = true })
-		far.set(func(h *fakeHost) { h.artifacts["rfs-far"] = true })
+		near.set(func(h *fakeHost) { h.Artifacts["rfs-near"] = true })
+		far.set(func(h *fakeHost) { h.Artifacts["rfs-far"] = true })
 		request := client.SandboxCreateRequest{TemplateID: "task"}
 		explains := func(first, second *fakeHost, share, secondShare float64) func() bool {
 			return func() bool {

@@ -15,8 +15,6 @@ import (
 )
 
 func (h *fakeHost) GetRecord(_ context.Context, q *hostpb.GetRecordRequest) (*hostpb.GetRecordResponse, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	for _, c := range h.created {
 		if c.GetSandboxId() == q.GetId() {
 			return &hostpb.GetRecordResponse{Record: c.GetRecord(), AccessToken: c.GetAccessToken(), Metadata: c.GetMetadata()}, nil
@@ -51,7 +49,7 @@ func TestAnOutageIsNotIdleTime(t *testing.T) {
 			h.hush() // no heartbeat is in flight when the outage begins
 			outage.begin()
 			r.execSQL(`UPDATE sandbox SET expires_us = 1 WHERE state = 'running'`)
-			h.set(func(h *fakeHost) { h.boxes[pausedByStop].State = hostpb.SandboxState_SANDBOX_STATE_PAUSED })
+			h.set(func(h *fakeHost) { h.Sandboxes[pausedByStop].State = hostpb.SandboxState_SANDBOX_STATE_PAUSED })
 			outage.end()
 			h.speak()
 			r.stands(deadline, "TERMINATED")
@@ -108,10 +106,10 @@ func TestARestoredRowCatchesUpWithItsHost(t *testing.T) {
 	before := r.sandboxes()[0].Lifecycle
 	// The host has applied changes that the database does not know.
 	h.set(func(h *fakeHost) {
-		h.created[len(h.created)-1].AccessToken, h.boxes[id].NetworkRevision = "rotated", before.Revision+3
+		h.created[len(h.created)-1].AccessToken, h.Sandboxes[id].NetworkRevision = "rotated", before.Revision+3
 	})
 	testkit.Eventually(t, "the host accepts updates again", func() (newer bool) {
-		h.set(func(h *fakeHost) { newer = h.boxes[id].GetNetworkRevision() > before.Revision+3 })
+		h.set(func(h *fakeHost) { newer = h.Sandboxes[id].GetNetworkRevision() > before.Revision+3 })
 		return newer
 	})
 	after := r.sandboxes()[0].Lifecycle

@@ -61,7 +61,7 @@ func TestCrashWithAnAutosave(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	resumed, left := r.live(), r.live()
 	for _, id := range []string{resumed, left} {
-		h.set(func(h *fakeHost) { h.boxes[id].State, h.boxes[id].Reason = boxPaused, sandbox.ExitCrashed })
+		h.set(func(h *fakeHost) { h.Sandboxes[id].State, h.Sandboxes[id].Reason = boxPaused, sandbox.ExitCrashed })
 	}
 	resume := func(id string, wantWarning bool) {
 		t.Helper()
@@ -87,7 +87,7 @@ func TestResumeRightAfterAHostsReboot(t *testing.T) {
 	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
-	h.set(func(h *fakeHost) { h.boxes[id].State, h.boxes[id].Reason = boxPaused, "the host shut down" })
+	h.set(func(h *fakeHost) { h.Sandboxes[id].State, h.Sandboxes[id].Reason = boxPaused, "the host shut down" })
 	must(t, errOf(r.api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: id})))
 	if got := h.stateOf(id); got != boxRunning {
 		t.Errorf("the resume succeeded, but the host has it as %s", got)

@@ -37,11 +37,9 @@ func (r *rig) masters(n int) []*client.Client {
 func neverMore(t *testing.T, hosts []*fakeHost) {
 	t.Helper()
 	for _, h := range hosts {
-		h.mu.Lock()
-		if !h.most.Fits(h.room) {
-			t.Errorf("host %s held %+v of %+v", h.id, h.most, h.room)
+		if most := h.Most(); !most.Fits(h.Capacity) {
+			t.Errorf("host %s held %+v of %+v", h.id, most, h.Capacity)
 		}
-		h.mu.Unlock()
 	}
 }
 

@@ -88,7 +88,7 @@ func confinedCapabilities(t *testing.T, driver, kernel string) {
 	h := r.hostWith(1, allowing(inVM))
 	r.template(alias("confined"), confined)
 	other.set(func(h *fakeHost) {
-		if len(h.artifacts) > 0 {
+		if len(h.Artifacts) > 0 {
 			t.Error("a host that does not allow the capability got the template")
 		}
 	})

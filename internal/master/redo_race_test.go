@@ -185,7 +185,7 @@ func TestTheMatrixOfRedos(t *testing.T) {
 			for i, h := range hosts {
 				h.set(func(h *fakeHost) {
 					if !c.had[i] {
-						clear(h.artifacts)
+						clear(h.Artifacts)
 					}
 					if !c.take[i] {
 						h.ensure = broken

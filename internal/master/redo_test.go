@@ -80,7 +80,7 @@ func TestWhatARedoBroughtIsUsedAtOnce(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	h := hosts[0]
 	h.hush()
-	h.set(func(h *fakeHost) { clear(h.artifacts) })
+	h.set(func(h *fakeHost) { clear(h.Artifacts) })
 	must(t, h.say(t.Context()))
 	r.update(func(ctx context.Context, tx *store.Tx) error { // it was brought there long ago
 		_, err := tx.Exec(ctx, `UPDATE placement SET created_us = 1`)
@@ -149,7 +149,7 @@ func TestARedoReusesReadyBytes(t *testing.T) {
 			}
 		}
 		r.reported(made.ArtifactID, b)
-		b.set(func(h *fakeHost) { delete(h.artifacts, made.ArtifactID); h.ensure = broken })
+		b.set(func(h *fakeHost) { delete(h.Artifacts, made.ArtifactID); h.ensure = broken })
 		testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(b, made.ArtifactID) == 0 })
 		r.redo(client.RedoRequest{TemplateID: "app"})
 		b.set(func(h *fakeHost) { h.ensure = nil })
@@ -261,7 +261,7 @@ func TestBytesThatHostsFindCorruptAreBuiltAgain(t *testing.T) {
 	made := r.template()
 	r.reported(made.ArtifactID, h)
 	r.center.set(func(c *fakeCenter) { c.bytes[made.ArtifactID][0] ^= 1 })
-	h.set(func(h *fakeHost) { delete(h.artifacts, made.ArtifactID) })
+	h.set(func(h *fakeHost) { delete(h.Artifacts, made.ArtifactID) })
 	testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
 	if j := r.redo(client.RedoRequest{TemplateID: made.TemplateID}); j.Status != "FAILED" || j.ErrorCode != "artifact_corrupt" {
 		t.Errorf("job: %+v", j)
@@ -393,13 +393,13 @@ func TestARedoThatFailsEverywhereKeepsWhatWasGood(t *testing.T) {
 			t.Errorf("the template is not usable: %v", err)
 		}
 		// A host that has lost the bytes is not good any more.
-		b.set(func(h *fakeHost) { delete(h.artifacts, made.ArtifactID) })
+		b.set(func(h *fakeHost) { delete(h.Artifacts, made.ArtifactID) })
 		testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(b, made.ArtifactID) == 0 })
 		if j = r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "FAILED" || j.TemplateStatus != "PARTIALLY_READY" {
 			t.Errorf("job: %+v", j)
 		}
 		// With none left the template has failed, and is still there.
-		a.set(func(h *fakeHost) { clear(h.boxes); delete(h.artifacts, made.ArtifactID) })
+		a.set(func(h *fakeHost) { clear(h.Sandboxes); delete(h.Artifacts, made.ArtifactID) })
 		testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(a, made.ArtifactID) == 0 })
 		if j = r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "FAILED" || j.TemplateStatus != "FAILED" {
 			t.Errorf("job: %+v", j)

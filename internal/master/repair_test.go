@@ -72,7 +72,7 @@ func TestAFailedTemplateIsRepaired(t *testing.T) {
 	h := r.host(0, plenty)
 	made := r.template(alias("app"))
 	r.reported(made.ArtifactID, h)
-	h.set(func(h *fakeHost) { h.ensure = broken; clear(h.artifacts) })
+	h.set(func(h *fakeHost) { h.ensure = broken; clear(h.Artifacts) })
 	testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
 	r.redo(client.RedoRequest{TemplateID: "app"})
 	r.becomes("app", "FAILED")
@@ -121,7 +121,7 @@ func TestAHostThatLostItsBytesIsServedAgain(t *testing.T) {
 	r.start(repairing)
 	h := r.host(0, plenty)
 	made := r.template()
-	h.set(func(h *fakeHost) { clear(h.artifacts) })
+	h.set(func(h *fakeHost) { clear(h.Artifacts) })
 	testkit.Eventually(t, "the host has it again", func() bool { return h.holds(made.ArtifactID) })
 	r.becomes(made.TemplateID, "READY")
 }

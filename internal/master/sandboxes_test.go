@@ -162,8 +162,8 @@ func TestRowsFollowTheHosts(t *testing.T) {
 		b, err := r.create("base")
 		must(t, err)
 		h.set(func(h *fakeHost) {
-			delete(h.boxes, lost)
-			h.boxes[a.SandboxID].State, h.boxes[a.SandboxID].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "oom: it needed more"
+			delete(h.Sandboxes, lost)
+			h.Sandboxes[a.SandboxID].State, h.Sandboxes[a.SandboxID].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "oom: it needed more"
 		})
 		testkit.Eventually(t, "both are ended", func() bool {
 			return r.state(lost) == sandbox.Terminated && r.state(a.SandboxID) == sandbox.Terminated
@@ -182,7 +182,7 @@ func TestRowsFollowTheHosts(t *testing.T) {
 func TestSandboxesInNoBookAreRemoved(t *testing.T) {
 	t.Parallel()
 	r, h, id := one(t, sqlite(t))
-	h.set(func(h *fakeHost) { h.boxes["istranger"] = &hostpb.Sandbox{SandboxId: "istranger"} })
+	h.Add(&hostpb.Sandbox{SandboxId: "istranger"})
 	testkit.Eventually(t, "the stranger goes", func() bool { return len(h.live()) == 1 })
 	if h.live()[0] != id || r.state(id) != sandbox.Running {
 		t.Errorf("the host has %v, the row is %s", h.live(), r.state(id))
@@ -227,8 +227,8 @@ func TestFiles(t *testing.T) {
 		t.Error("a broken upload succeeded")
 	}
 	testkit.Eventually(t, "the host sees that it broke off", func() bool { return h.called("write_broken") > 0 })
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.Lock()
+	defer h.Unlock()
 	if _, ok := h.files["/tmp/cut"]; ok {
 		t.Error("half a file was stored")
 	}
@@ -249,8 +249,8 @@ func TestAShortUploadIsNotStored(t *testing.T) {
 	if strings.HasPrefix(string(answer), "HTTP/1.1 200") {
 		t.Errorf("answer: %s", answer)
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.Lock()
+	defer h.Unlock()
 	if data, ok := h.files["/tmp/short"]; ok {
 		t.Errorf("%q was stored", data)
 	}

@@ -78,9 +78,9 @@ func TestSecretsFollowTheirSandboxes(t *testing.T) {
 		}
 		h.expectValues(id, "Bearer hunter-1|hunter-literal")
 
-		h.mu.Lock()
+		h.Lock()
 		created := h.created[len(h.created)-2]
-		h.mu.Unlock()
+		h.Unlock()
 		held := h.secretsOf(id)
 		policy, err := netpolicy.FromProto(created.GetEgress())
 		must(t, err)
@@ -195,9 +195,9 @@ func TestSecretsStayWithinTheirBounds(t *testing.T) {
 
 	copies, err := r.api.CloneSandbox(ctx, client.CloneRequest{SandboxID: id})
 	must(t, err)
-	h.mu.Lock()
+	h.Lock()
 	created := h.created[len(h.created)-1]
-	h.mu.Unlock()
+	h.Unlock()
 	if created.GetSandboxId() != copies.Data[0].SandboxID || created.GetSecrets() != nil || len(created.GetEgress().GetInject()) > 0 {
 		t.Errorf("another tenant's copy has rules: %v", created)
 	}
@@ -240,9 +240,9 @@ func TestHeartbeatsRepairSecrets(t *testing.T) {
 	report := func(q *roleapi.HostStatusRequest) { q.Secrets = map[string]int64{id: h.secretsOf(id).GetVersion()} }
 	other := r.hostWith(1, func(h *fakeHost) { h.egressProxy, h.report = true, report })
 	failUpdates := func(err error) {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.report, h.life.before = report, func(string, string) error { return err }
+		h.Lock()
+		defer h.Unlock()
+		h.report, h.before = report, func(string, string) error { return err }
 	}
 	var warnings []string
 	u.Client = u.With(client.WithWarningHandler(func(w []string) { warnings = w }))
@@ -265,8 +265,8 @@ func TestHeartbeatsRepairSecrets(t *testing.T) {
 	}
 	h.secrets.Clear()
 	testkit.Eventually(t, "a restarted host gets its secrets", func() bool { return h.headerValues(id) == "3" })
-	other.mu.Lock()
-	defer other.mu.Unlock()
+	other.Lock()
+	defer other.Unlock()
 	if n := other.calls["update"]; n > 0 {
 		t.Errorf("a host that only claims the sandbox got %d updates", n)
 	}

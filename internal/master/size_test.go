@@ -7,38 +7,11 @@ import (
 	"sync"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
-	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/testkit"
 )
-
-func (h *fakeHost) ResizeSandbox(_ context.Context, q *hostpb.ResizeSandboxRequest) (*hostpb.ResizeSandboxResponse, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.life.before != nil {
-		if err := h.life.before("resize", q.GetSandboxId()); err != nil {
-			return nil, err
-		}
-	}
-	b, ok := h.boxes[q.GetSandboxId()]
-	if !ok {
-		return nil, serve.GRPCError(fault.New(fault.SandboxNotFound, "sandbox %s", q.GetSandboxId()))
-	}
-	size := resourcesOf(b.GetResources())
-	others := h.used().Sub(size)
-	size.MilliCPU, size.MemBytes = max(size.MilliCPU, q.GetMilliCpu()), max(size.MemBytes, q.GetMemBytes())
-	if !others.Add(size).Fits(h.room) {
-		return nil, serve.GRPCError(fault.New(fault.InsufficientCapacity, "host %s is full", h.id))
-	}
-	b.Resources = messageOf(size)
-	h.revision++
-	return &hostpb.ResizeSandboxResponse{Sandbox: proto.CloneOf(b), Truth: h.truth()}, nil
-}
 
 func (r *rig) sizeOf(id string) string {
 	s := r.info(id)
@@ -183,7 +156,7 @@ func TestResizeOutlivesItsMaster(t *testing.T) {
 		r.start()
 	}
 	agree := func() (same bool) {
-		h.locked(func(h *fakeHost) { same = h.boxes[id].GetResources().GetMilliCpu() == 2000 })
+		h.locked(func(h *fakeHost) { same = h.Sandboxes[id].GetResources().GetMilliCpu() == 2000 })
 		return same && r.sizeOf(id) == "2000m 512Mi"
 	}
 	interrupt("2")

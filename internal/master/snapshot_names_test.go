@@ -88,10 +88,10 @@ func TestSnapshotsThatShareAName(t *testing.T) {
 
 	// A failed attempt does not make the name ambiguous.
 	h.set(func(h *fakeHost) {
-		h.life.before = on("snapshot", func() error { return fault.New(fault.SnapshotFailed, "no room") })
+		h.before = on("snapshot", func() error { return fault.New(fault.SnapshotFailed, "no room") })
 	})
 	refused(t, errOf(a.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: one, Name: "before"})), fault.SnapshotFailed)
-	h.set(func(h *fakeHost) { h.life.before = nil })
+	h.set(func(h *fakeHost) { h.before = nil })
 	refused(t, a.rollBack(one, "before"), fault.SnapshotNotReady)
 	first := a.namedSnapshot(one, "before")
 	child := a.sandbox(client.SandboxCreateRequest{SnapshotID: "before"})

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/fakehost"
 	"github.com/paddock-dev/paddock/test/testkit"
 )
 
@@ -39,7 +40,7 @@ func TestSnapshotsAreKeptAndBegunWith(t *testing.T) {
 		h.note(id, "later")
 		s, err := r.api.RollbackSandbox(t.Context(), client.RollbackRequest{SandboxID: id, SnapshotID: k.SnapshotID})
 		must(t, err)
-		if h.remembers(id) != "then" || s.Status != "RUNNING" || s.SandboxIP != "10.0.0.4" {
+		if h.remembers(id) != "then" || s.Status != "RUNNING" || s.SandboxIP != "10.0.0.3" {
 			t.Errorf("rolled back it remembers %q: %+v", h.remembers(id), s)
 		}
 		other := r.live()
@@ -91,7 +92,7 @@ func TestASnapshotIsMadeOnce(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	lost := once(errLostAnswer)
-	h.set(func(h *fakeHost) { h.life.after = on("snapshot", lost) })
+	h.set(func(h *fakeHost) { h.after = on("snapshot", lost) })
 	q := client.SnapshotRequest{RequestID: "one", SandboxID: id}
 	first, err := r.api.CreateSnapshot(t.Context(), q)
 	if err != nil { // told that the answer was lost, it is asked again
@@ -134,11 +135,11 @@ func TestSnapshotsAreHeldAgainstTheirHost(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	h.set(func(h *fakeHost) {
-		h.life.before = on("snapshot", func() error { return fault.New(fault.SnapshotFailed, "no room") })
+		h.before = on("snapshot", func() error { return fault.New(fault.SnapshotFailed, "no room") })
 	})
 	_, err := r.api.CreateSnapshot(t.Context(), client.SnapshotRequest{SandboxID: id})
 	refused(t, err, fault.SnapshotFailed)
-	h.set(func(h *fakeHost) { h.life.before = nil })
+	h.set(func(h *fakeHost) { h.before = nil })
 	list, err := r.api.ListSnapshots(t.Context(), id)
 	must(t, err)
 	if len(list) != 1 || list[0].Status != "FAILED" || !strings.Contains(list[0].Error, "no room") {
@@ -148,8 +149,8 @@ func TestSnapshotsAreHeldAgainstTheirHost(t *testing.T) {
 
 	lost, kept := r.snapshot(id), r.snapshot(id)
 	h.set(func(h *fakeHost) {
-		delete(h.life.snaps, lost.SnapshotID)
-		h.life.snaps["snap-0123456789abcdef01234567"] = &hostpb.Snapshot{SnapshotId: "snap-0123456789abcdef01234567"}
+		delete(h.Snapshots, lost.SnapshotID)
+		h.Snapshots["snap-0123456789abcdef01234567"] = &fakehost.Snapshot{Snapshot: &hostpb.Snapshot{SnapshotId: "snap-0123456789abcdef01234567"}}
 	})
 	testkit.Eventually(t, "the loss is noted, and the orphan quarantined", func() bool {
 		k, err := r.api.GetSnapshot(t.Context(), lost.SnapshotID)
@@ -188,11 +189,11 @@ func TestClonesBeginAsTheirSandboxIs(t *testing.T) {
 	if len(seen) != 5 || len(h.snapshots()) != 0 {
 		t.Errorf("%d clones, and left %v", len(seen), h.snapshots())
 	}
-	h.mu.Lock()
-	if h.life.clones != 5 {
-		t.Errorf("the host was told of %d clones", h.life.clones)
+	h.Lock()
+	if h.clones != 5 {
+		t.Errorf("the host was told of %d clones", h.clones)
 	}
-	h.mu.Unlock()
+	h.Unlock()
 	// The same request again answers the same clones.
 	q := client.CloneRequest{RequestID: "twins", SandboxID: id, Count: 2}
 	first, err := r.api.CloneSandbox(t.Context(), q)
@@ -229,14 +230,14 @@ func TestSnapshotsEnd(t *testing.T) {
 	r.m.stop()
 	r.start(func(p *running) { p.CloneKept(time.Millisecond) })
 	h.set(func(h *fakeHost) {
-		h.life.before = on("delete_snapshot", once(fault.New(fault.HostUnreachable, "away")))
+		h.before = on("delete_snapshot", once(fault.New(fault.HostUnreachable, "away")))
 	})
 	_, err := r.api.CloneSandbox(t.Context(), client.CloneRequest{RequestID: "kept", SandboxID: id})
 	if err != nil && !errors.Is(err, fault.SnapshotNotFound) && !errors.Is(err, fault.SnapshotNotReady) {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "its time is up", func() bool { return len(h.snapshots()) == 0 })
-	h.set(func(h *fakeHost) { h.life.before = nil })
+	h.set(func(h *fakeHost) { h.before = nil })
 
 	k := r.snapshot(id)
 	for _, s := range r.sandboxes() {

@@ -76,9 +76,9 @@ func TestSnapshotsCountAsDisk(t *testing.T) {
 			u.wantHoldings(client.TenantHoldings{Sandboxes: 1, CPUMillis: 1000, MemoryBytes: 512 << 20, DiskBytes: mib << 20})
 		}
 		during := func(hook func(call, id string) error) {
-			h.mu.Lock()
-			defer h.mu.Unlock()
-			h.life.before = hook
+			h.Lock()
+			defer h.Unlock()
+			h.before = hook
 		}
 		wantOverQuota(t, errOf(u.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})), `"disk"`, "576")
 

@@ -32,14 +32,14 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 	} {
 		id := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "pause" })
 		h.set(func(h *fakeHost) {
-			h.life.before = on("pause", func() error {
+			h.before = on("pause", func() error {
 				// By generation: one attempt may reach the host twice.
 				s, err := r.api.GetSandbox(t.Context(), id)
 				if err == nil && s.Generation > 1+c.failures {
 					return nil
 				}
 				h.set(func(h *fakeHost) {
-					if b := h.boxes[id]; b != nil { // the host has heard of this attempt
+					if b := h.Sandboxes[id]; b != nil { // the host has heard of this attempt
 						b.Generation = max(b.GetGeneration(), s.Generation)
 					}
 				})
@@ -64,7 +64,7 @@ func TestARequestedPauseThatFailsOnlySaysSo(t *testing.T) {
 	r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts = 1 })
 	id := r.live()
 	h.set(func(h *fakeHost) {
-		h.life.before = on("pause", func() error { return fault.New(fault.PauseFailed, "too large") })
+		h.before = on("pause", func() error { return fault.New(fault.PauseFailed, "too large") })
 	})
 	refused(t, r.pause(id), fault.PauseFailed)
 	if got := r.info(id); got.Status != "RUNNING" || !strings.HasPrefix(got.Reason, "last pause failed: ") {
@@ -84,13 +84,13 @@ func TestAnUnansweredPauseBacksOffAndIsReported(t *testing.T) {
 			id := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "pause" })
 			var calls []time.Time
 			h.set(func(h *fakeHost) {
-				h.life.before = on("pause", func() (err error) {
+				h.before = on("pause", func() (err error) {
 					h.set(func(h *fakeHost) {
 						if calls = append(calls, time.Now()); len(calls) > failures {
 							return
 						}
 						if err = fault.New(fault.HostUnreachable, "lost"); heard {
-							h.boxes[id].Generation = int64(1 + len(calls))
+							h.Sandboxes[id].Generation = int64(1 + len(calls))
 						}
 					})
 					return err

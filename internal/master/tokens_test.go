@@ -83,8 +83,8 @@ func TestAHostWhoseTokenIsOverGetsAnother(t *testing.T) {
 		h.set(func(h *fakeHost) {
 			left := times
 			h.ensure = func(context.Context) error {
-				h.mu.Lock()
-				defer h.mu.Unlock()
+				h.Lock()
+				defer h.Unlock()
 				if left--; left >= 0 {
 					return fault.New(fault.TokenExpired, "download")
 				}
@@ -101,8 +101,8 @@ func TestAHostWhoseTokenIsOverGetsAnother(t *testing.T) {
 	if n := hosts[0].called("ensure"); n != 3 {
 		t.Errorf("the first host was asked %d times", n)
 	}
-	hosts[1].mu.Lock()
-	defer hosts[1].mu.Unlock()
+	hosts[1].Lock()
+	defer hosts[1].Unlock()
 	if n := len(hosts[1].ensured); n < 3 { // more when a repair has begun
 		t.Errorf("the second host was asked %d times", n)
 	}

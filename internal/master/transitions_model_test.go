@@ -73,10 +73,10 @@ func livesModel(t *testing.T, dsn string, seed uint64) {
 			return nil
 		}
 		h.set(func(h *fakeHost) {
-			h.life.before = func(call, _ string) error {
+			h.before = func(call, _ string) error {
 				return chance(0.1, fault.New(fault.HostUnreachable, "%s never came", call))
 			}
-			h.life.after = func(string, string) error { return chance(0.2, errLostAnswer) }
+			h.after = func(string, string) error { return chance(0.2, errLostAnswer) }
 		})
 	}
 
@@ -125,7 +125,7 @@ func livesModel(t *testing.T, dsn string, seed uint64) {
 	}
 	group.Wait()
 	for _, h := range hosts {
-		h.set(func(h *fakeHost) { h.life.before, h.life.after = nil, nil })
+		h.set(func(h *fakeHost) { h.before, h.after = nil, nil })
 	}
 	for _, id := range ids { // a delete that was lost on its way to a master is asked again
 		if deleted[id] {

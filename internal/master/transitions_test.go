@@ -83,12 +83,12 @@ func TestAResumeRightAfterAPauseResumes(t *testing.T) {
 	}
 	begun, goOn := make(chan struct{}), make(chan struct{})
 	h.set(func(h *fakeHost) {
-		h.life.before = on("pause", func() error { close(begun); <-goOn; return nil })
+		h.before = on("pause", func() error { close(begun); <-goOn; return nil })
 	})
 	var group sync.WaitGroup
 	group.Go(func() { must(t, r.pause(id)) })
 	testkit.Receive(t, "the pause begins", begun)
-	h.set(func(h *fakeHost) { h.life.before = nil })
+	h.set(func(h *fakeHost) { h.before = nil })
 	group.Go(func() { must(t, r.resume(id)) })
 	close(goOn)
 	group.Wait()
@@ -110,7 +110,7 @@ func TestPauseAndResumeAreAnsweredAgain(t *testing.T) {
 			is   string
 		}{{"pause", r.pause, "PAUSED"}, {"resume", r.resume, "RUNNING"}} {
 			lost := once(errLostAnswer)
-			h.set(func(h *fakeHost) { h.life.after = on(act.call, lost) })
+			h.set(func(h *fakeHost) { h.after = on(act.call, lost) })
 			must(t, act.do(id))
 			must(t, act.do(id))
 			if got := r.info(id).Status; got != act.is {
@@ -135,7 +135,7 @@ func TestADeleteWinsInEveryState(t *testing.T) {
 	broken := r.live()
 	must(t, r.pause(broken))
 	h.set(func(h *fakeHost) {
-		h.life.before = on("resume", func() error { return fault.New(fault.ResumeFailed, "its memory is broken") })
+		h.before = on("resume", func() error { return fault.New(fault.ResumeFailed, "its memory is broken") })
 	})
 	refused(t, r.resume(broken), fault.ResumeFailed)
 	if got := r.info(broken); got.Status != "PAUSED" || !strings.Contains(got.Reason, "its memory is broken") {
@@ -152,7 +152,7 @@ func TestADeleteWinsInEveryState(t *testing.T) {
 		}
 		begun, goOn := make(chan struct{}), make(chan struct{})
 		h.set(func(h *fakeHost) {
-			h.life.before = on(call, func() error { close(begun); <-goOn; h.life.before = nil; return nil })
+			h.before = on(call, func() error { close(begun); <-goOn; h.before = nil; return nil })
 		})
 		var group sync.WaitGroup
 		group.Go(func() {
@@ -292,7 +292,7 @@ func TestTimeoutsDoWhatTheySay(t *testing.T) {
 	}
 	// A pause that is due and fails is tried again.
 	refusal := once(fault.New(fault.PauseFailed, "the disk is full"))
-	h.set(func(h *fakeHost) { h.life.before = on("pause", refusal) })
+	h.set(func(h *fakeHost) { h.before = on("pause", refusal) })
 	_, err = r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: paused, Timeout: 0})
 	must(t, err)
 	r.stands(paused, "PAUSED")
@@ -351,9 +351,9 @@ func TestWhatDiedIsNotShownAsAlive(t *testing.T) {
 	dead, oom, lost := r.live(), r.live(), r.live()
 	must(t, r.pause(lost))
 	h.set(func(h *fakeHost) {
-		h.boxes[dead].State, h.boxes[dead].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "exited: its first process ended"
-		h.boxes[oom].State, h.boxes[oom].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "oom: it needed more than its 512 MiB of memory"
-		delete(h.boxes, lost)
+		h.Sandboxes[dead].State, h.Sandboxes[dead].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "exited: its first process ended"
+		h.Sandboxes[oom].State, h.Sandboxes[oom].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "oom: it needed more than its 512 MiB of memory"
+		delete(h.Sandboxes, lost)
 	})
 	for id, why := range map[string]string{dead: "exited", oom: "oom", lost: "lost"} {
 		if got := r.stands(id, "TERMINATED"); !strings.HasPrefix(got.Reason, why) {
@@ -370,7 +370,7 @@ func TestAPauseThatCannotKeepMemory(t *testing.T) {
 	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
-	h.set(func(h *fakeHost) { h.life.noMemory = true })
+	h.set(func(h *fakeHost) { h.NoMemory = true })
 	yes := true
 	_, err := r.api.PauseSandbox(t.Context(), client.PauseRequest{SandboxID: id, Memory: &yes})
 	refused(t, err, fault.Unsupported)
@@ -420,7 +420,7 @@ func TestANetworkChangeReachesTheHost(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	revision := func() (n int64) {
-		h.set(func(h *fakeHost) { n = h.boxes[id].GetNetworkRevision() })
+		h.set(func(h *fakeHost) { n = h.Sandboxes[id].GetNetworkRevision() })
 		return n
 	}
 	yes := true
@@ -431,7 +431,7 @@ func TestANetworkChangeReachesTheHost(t *testing.T) {
 		t.Errorf("changed: %+v, revision %d", s, revision())
 	}
 	lost := once(errLostAnswer)
-	h.set(func(h *fakeHost) { h.life.before = on("update", lost) })
+	h.set(func(h *fakeHost) { h.before = on("update", lost) })
 	_, err = r.api.UpdateSandbox(t.Context(), change)
 	must(t, err)
 	testkit.Eventually(t, "the host follows", func() bool { return revision() == 3 })
@@ -445,11 +445,11 @@ func TestANetworkChangeReachesTheHost(t *testing.T) {
 	r.start()
 	testkit.Eventually(t, "the host follows", func() bool { return revision() == 4 })
 	// A host that has forgotten it is told again.
-	h.set(func(h *fakeHost) { h.boxes[id].NetworkRevision = 1 })
+	h.set(func(h *fakeHost) { h.Sandboxes[id].NetworkRevision = 1 })
 	testkit.Eventually(t, "the host follows", func() bool { return revision() == 4 })
 	// Every update is rejected: a pending outbox message may reach the host before the call does.
 	h.set(func(h *fakeHost) {
-		h.life.before = on("update", func() error { return fault.New(fault.InvalidInput, "no such network") })
+		h.before = on("update", func() error { return fault.New(fault.InvalidInput, "no such network") })
 	})
 	no := false
 	change.Network = &client.NetworkConfig{AllowInternetAccess: &no}

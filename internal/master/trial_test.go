@@ -35,8 +35,8 @@ func unready(context.Context) error {
 
 // creates returns the trials and the other creates that a host was asked for.
 func (h *fakeHost) creates() (trials, others []*hostpb.CreateSandboxRequest) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.Lock()
+	defer h.Unlock()
 	for _, q := range h.created {
 		if sandbox.IsValidation(q.GetSandboxId()) {
 			trials = append(trials, q)
@@ -242,7 +242,7 @@ func TestALeftTrialIsSwept(t *testing.T) {
 	h := r.host(0, plenty)
 	left := func(prefix string) string {
 		box := &hostpb.Sandbox{SandboxId: id.New(prefix)[:25], State: hostpb.SandboxState_SANDBOX_STATE_RUNNING, Resources: &hostpb.Resources{}}
-		h.set(func(h *fakeHost) { h.boxes[box.GetSandboxId()] = box })
+		h.Add(box)
 		return box.GetSandboxId()
 	}
 	trial := left(sandbox.ValidationPrefix)

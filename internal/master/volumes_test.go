@@ -256,7 +256,7 @@ func TestVolumeOfARemovedHost(t *testing.T) {
 	must(t, r.api.DeleteSandbox(ctx, created.SandboxID))
 
 	// Missing data is reported, not replaced.
-	h.set(func(h *fakeHost) { clear(h.volumes) })
+	h.set(func(h *fakeHost) { clear(h.Volumes) })
 	refused(t, r.createError(q), fault.VolumeLost)
 }
 

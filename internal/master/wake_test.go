@@ -27,7 +27,7 @@ func newWakeRig(t *testing.T, dsn string, quota client.TenantQuota) wakeRig {
 	r := newRig(t, dsn, func(c *config.Config) { c.Master.CreateTimeout, c.Master.TransitionTimeout = time.Minute, time.Minute })
 	r.start()
 	h := r.hostWith(0, func(h *fakeHost) {
-		h.room, h.drivers = plenty, []string{host.DriverRunsc}
+		h.Capacity, h.drivers = plenty, []string{host.DriverRunsc}
 		h.abilities = map[string]host.DriverCapabilities{host.DriverRunsc: {SavesFiles: true, SavesMemory: true, IdlePause: true}}
 	})
 	r.shareTemplate(alias("app"))
@@ -223,7 +223,7 @@ func TestDamagedIdleSandboxDoesNotExpire(t *testing.T) {
 	r := newWakeRig(t, sqlite(t), client.TenantQuota{})
 	id := r.sleeper("1000m", func(q *client.SandboxCreateRequest) { q.Timeout = new(int64(3600)) })
 	r.h.set(func(h *fakeHost) {
-		h.life.before = on("resume", func() error {
+		h.before = on("resume", func() error {
 			return fault.Wrap(fault.ResumeFailed, fault.New(fault.MemoryImageDamaged, "restore"), "sandbox")
 		})
 	})

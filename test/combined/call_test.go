@@ -27,7 +27,7 @@ type call struct {
 
 var (
 	outages   = []string{"peer_unavailable", "host_unreachable", "host_busy", "server_stopping"}
-	shortages = []string{"quota_exceeded", "no_capacity", "insufficient_capacity", "no_host", "wait_expired"}
+	shortages = []string{"quota_exceeded", "no_capacity", "insufficient_capacity", "no_host", "wait_expired", "disk_full"}
 
 	// errNotYet asks for another attempt.
 	errNotYet = errors.New("not yet")

@@ -2,11 +2,11 @@ package combined
 
 import (
 	"os"
+	"reflect"
 	"regexp"
 	"slices"
 	"testing"
 
-	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -46,7 +46,7 @@ var operations = []operation{
 	{"snapshot", 4, func(w *world) { w.snapshot(w.pick(noVolume)) }},
 	{"create from a snapshot", 6, (*world).createFromSnapshot},
 	{"roll back", 4, (*world).rollBack},
-	{"clone", 5, (*world).clone},
+	{"clone", 5, func(w *world) { w.clone(w.pick(noVolume)) }},
 	{"commit", 1, (*world).commit},
 	{"persist a snapshot", 1, func(w *world) { w.persistSnapshot(w.pickSnapshot()) }},
 	{"share a snapshot's name", 1, (*world).shareSnapshotName},
@@ -77,8 +77,35 @@ var exclusiveOperations = []operation{
 	{"back up", 1, (*world).backUp},
 }
 
+// homeOperations check that every evicted sandbox has a host to return to, or that an operator was told.
+var homeOperations = []operation{
+	{"drain the only host of an evicted sandbox", 1, (*world).drainOnlyHome},
+	{"outlast an outage", 1, (*world).outlastOutage},
+	{"return to the snapshots", 1, (*world).returnToSnapshots},
+}
+
+// diskOperations check that whatever would fit without the evictable sandboxes succeeds. They need fake hosts, whose
+// saved states can have any size. test/portable/rules does the same on real hosts.
+var diskOperations = []operation{
+	{"create on crowded disks", 1, crowded((*world).createLarge)},
+	{"create a batch on crowded disks", 1, crowded((*world).createWholeBatch)},
+	{"clone on crowded disks", 1, crowded((*world).cloneLarge)},
+	{"drain on crowded disks", 1, crowded((*world).drainLarge)},
+	{"probe on crowded disks", 1, crowded((*world).probeLarge)},
+	{"build on crowded disks", 1, crowded((*world).buildLarge)},
+	{"snapshot behind the wake room", 1, crowded((*world).snapshotBehindWakeRoom)},
+	{"create behind the wake room", 1, crowded((*world).createBehindWakeRoom)},
+	{"evict while the store hangs", 1, crowded((*world).evictWhileStoreHangs)},
+	{"evict beyond the storage quota", 1, crowded((*world).evictBeyondStorageQuota)},
+	{"pause beyond the disk quota", 1, (*world).pauseBeyondDiskQuota},
+	{"wake with no other host", 1, (*world).wakeWithNoOtherHost},
+	{"wake while the store hangs", 1, (*world).wakeWhileStoreHangs},
+}
+
 func TestFeaturesOnFakeHosts(t *testing.T) {
-	w := newWorld(t, newFakeHosts, service.S3(t).Env()...) // hosts transfer directly
+	store := newGatedStore(t)
+	w := newWorld(t, newFakeHosts, store.Env()...) // hosts transfer directly
+	w.store, w.slow = store, slices.Concat(homeOperations, diskOperations)
 	rounds := tier.Size(2, 4, 12)
 	w.play(rounds)
 	// A few rounds can miss a rare option.
@@ -94,17 +121,31 @@ func TestFeaturesOnFakeHosts(t *testing.T) {
 func TestFeaturesOnRealHosts(t *testing.T) {
 	tier.Long(t)
 	w := newWorld(t, newRealHosts)
+	w.slow = homeOperations
 	w.play(2)
 	w.finish()
 }
 
-// play runs each operation as often as its weight says, in a random order for each round.
+// play runs each operation as often as its weight says, in a random order for each round. A round also has a few
+// of the slow operations.
 func (w *world) play(rounds int) {
 	for range rounds {
-		for _, o := range w.shuffle(slices.Concat(operations, exclusiveOperations)) {
+		round := append(w.shuffle(slices.Concat(operations, exclusiveOperations)), w.nextSlow(tier.Size(1, 4, 4))...)
+		w.rng.Shuffle(len(round), reflect.Swapper(round))
+		for _, o := range round {
 			w.step(o)
 		}
 	}
+}
+
+// nextSlow returns up to n of the slow operations. Each has its turn before any has another.
+func (w *world) nextSlow(n int) []operation {
+	if len(w.slowLeft) == 0 {
+		w.slowLeft = w.shuffle(w.slow)
+	}
+	next := w.slowLeft[:min(n, len(w.slowLeft))]
+	w.slowLeft = w.slowLeft[len(next):]
+	return next
 }
 
 func (w *world) shuffle(table []operation) (round []operation) {
@@ -115,6 +156,6 @@ func (w *world) shuffle(table []operation) (round []operation) {
 			round = append(round, slices.Repeat([]operation{o}, o.weight)...)
 		}
 	}
-	w.rng.Shuffle(len(round), func(i, j int) { round[i], round[j] = round[j], round[i] })
+	w.rng.Shuffle(len(round), reflect.Swapper(round))
 	return round
 }

@@ -61,6 +61,9 @@ func (w *world) readEvents() {
 }
 
 func (w *world) checkQuota(e client.Event) {
+	if e.Tenant == "default" { // It has no quota, and owns the sandboxes of the operator's builds.
+		return
+	}
 	at, err := time.Parse(time.RFC3339, e.At)
 	w.check(err)
 	var count, units int64

@@ -3,7 +3,9 @@ package combined
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,15 +14,20 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/leftovers"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
-	"github.com/paddock-dev/paddock/test/combined/fakehost"
+	"github.com/paddock-dev/paddock/test/fakehost"
 	"github.com/paddock-dev/paddock/test/hostdisk"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
 const hostToken = "efefefefefefefefefefefefefefefefefefefefefefefefefefefefefefefef"
+
+// oldHost is the fake host that treats a lack of disk as a host of 0.5.0 does.
+const oldHost = "host2"
 
 // hosts is what the test does to hosts behind the master's back.
 type hosts interface {
@@ -29,6 +36,8 @@ type hosts interface {
 	wipe(id string) // leaves it stopped
 	// damage changes a note in the saved state of one sandbox or snapshot.
 	damage(id, object, note string)
+	// addBulk makes each saved state of a running sandbox larger. Only fake hosts have it.
+	addBulk(id, sandbox string, bytes int64)
 	// real reports whether sandboxes have their template's files, and are in backups.
 	real() bool
 }
@@ -64,25 +73,49 @@ func (w *world) checkEmpty(id string) error {
 }
 
 type fakeHosts struct {
-	w    *world
-	byID map[string]*fakehost.Host
+	w         *world
+	byID      map[string]*fakehost.Host
+	addresses map[string]string
 }
 
 func newFakeHosts(w *world) hosts {
-	f := fakeHosts{w, map[string]*fakehost.Host{}}
-	for _, id := range hostIDs {
-		f.byID[id] = fakehost.New(fakehost.Options{
-			ID: id, Address: service.FreeAddr(w.t), Master: w.masterURL(), Token: hostToken, Dir: w.Dir, Slots: hostSlots, Capabilities: []string{capability},
-		})
+	f := fakeHosts{w, map[string]*fakehost.Host{}, map[string]string{}}
+	for i, id := range hostIDs {
+		o := fakehost.Options{
+			ID: host.ID(id), Token: hostToken, DiskRule: fakehost.AwaitsEvictions, OwnDisk: true, Guests: true, Dir: w.Dir, Intercept: delayTransitions,
+		}
+		if id == oldHost {
+			o.DiskRule = fakehost.RefusesAtOnce
+		}
+		h := fakehost.New(o, host.Resources{MilliCPU: 64_000, MemBytes: 64 << 30, DiskBytes: int64(3+i) << 30, Slots: hostSlots})
+		h.Origin.Machine = host.Machine(id + "/boot")
+		f.byID[id], f.addresses[id] = h, service.FreeAddr(w.t)
 		w.t.Cleanup(func() { f.wipe(id) })
 	}
 	return f
 }
 
-func (f fakeHosts) start(id string)             { f.w.check(f.byID[id].Start()) }
-func (f fakeHosts) kill(id string)              { f.byID[id].Stop() }
-func (f fakeHosts) damage(id, object, _ string) { f.byID[id].Damage(object) }
-func (f fakeHosts) real() bool                  { return false }
+// delayTransitions lets other calls and crashes meet a sandbox in a transitional state.
+func delayTransitions(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if _, isTransition := request.(interface{ GetGeneration() int64 }); isTransition {
+		defer time.Sleep(20 * time.Millisecond)
+	}
+	return handle(ctx, request)
+}
+
+func (f fakeHosts) start(id string) {
+	l, err := net.Listen("tcp", f.addresses[id])
+	f.w.check(err)
+	master := roleapi.NewHostClient(f.w.masterURL(), hostToken)
+	r := fakehost.Reporting{Master: func(int) *roleapi.HostClient { return master }, Every: 500 * time.Millisecond, Features: fakehost.AllFeatures()}
+	r.Features.Zone, r.Features.RunscCapabilities = id, []string{capability}
+	_ = f.byID[id].Start(l, r) // The host keeps trying to register, and the caller waits for that.
+}
+
+func (f fakeHosts) kill(id string)                          { f.byID[id].Stop() }
+func (f fakeHosts) damage(id, object, _ string)             { f.byID[id].Damage(object) }
+func (f fakeHosts) addBulk(id, sandbox string, bytes int64) { f.byID[id].SetBulk(sandbox, bytes) }
+func (f fakeHosts) real() bool                              { return false }
 
 func (f fakeHosts) wipe(id string) {
 	f.kill(id)
@@ -125,9 +158,10 @@ func (r realHosts) dataDir(id string) string {
 	return filepath.Join(r.w.Dir, id)
 }
 
-func (r realHosts) start(id string) { r.w.WaitStarted(r.w.Spawn(id, "cubelet", r.env[id]...)) }
-func (r realHosts) kill(id string)  { r.w.Process(id).Kill() }
-func (r realHosts) real() bool      { return true }
+func (r realHosts) start(id string)               { r.w.WaitStarted(r.w.Spawn(id, "cubelet", r.env[id]...)) }
+func (r realHosts) kill(id string)                { r.w.Process(id).Kill() }
+func (r realHosts) addBulk(string, string, int64) { r.w.failf("real hosts have no bulk") }
+func (r realHosts) real() bool                    { return true }
 
 func (r realHosts) wipe(id string) {
 	r.w.Stop(id)

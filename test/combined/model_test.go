@@ -78,6 +78,7 @@ type sandbox struct {
 	id, requestID string
 	tenant        *tenant
 	name, label   string
+	onlyHost      string // set if its create has named one host
 	volume        *volume
 	origin        *snapshot // that it may roll back to, besides its own
 	pausedBy      string    // empty while it is running or idle

@@ -1,7 +1,9 @@
 package combined
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -12,10 +14,10 @@ func (w *world) crashMaster() { w.crashNext = true }
 
 func (w *world) restartMaster() { w.startMaster(oneOf(w, "on", "off")) }
 
-func (w *world) startMaster(uploads string) {
+func (w *world) startMaster(uploads string, env ...string) {
 	w.logf("operator: kill the master, and start it with background uploads %s", uploads)
 	w.crashNext, w.crashed, w.uploads = false, true, uploads == "on"
-	w.WaitStarted(w.Spawn("master", "master", "PADDOCK_DURABLE_STATE="+uploads))
+	w.WaitStarted(w.Spawn("master", "master", append(env, "PADDOCK_DURABLE_STATE="+uploads)...))
 	w.await("the master", func() error { return w.operator.Health(w.ctx) })
 }
 
@@ -35,19 +37,36 @@ func (w *world) drain() {
 	id := w.show(s).HostID
 	w.startWaiter()
 	w.startWaiter()
+	w.drainWhile(id, func() { w.playSome(8) })
+}
+
+// playSome runs fewer than limit of the operations that may run at any time.
+func (w *world) playSome(limit int) {
+	drawn := w.shuffle(operations)
+	for _, o := range drawn[:min(w.rng.IntN(limit), len(drawn))] {
+		w.step(o)
+	}
+}
+
+func (w *world) drainWhile(id string, meanwhile func()) {
 	w.logf("operator: drain %s", id)
 	w.check(errOf(w.operator.DrainHost(w.ctx, id, client.HostDrainRequest{Move: true})))
 	w.draining, w.cordoned = true, id
-	meanwhile := w.shuffle(operations)
-	for _, o := range meanwhile[:min(w.rng.IntN(8), len(meanwhile))] {
-		w.step(o)
-	}
+	meanwhile()
 	w.inUse = nil
 	w.await("the drain of "+id, func() error {
 		w.helpMoves()
 		d, err := w.operator.GetHostDrain(w.ctx, id)
 		w.check(err)
-		return unless(w.cordoned == "" || d.Move.Pending == 0, "it is %s", asJSON(d))
+		if w.cordoned == "" {
+			return nil
+		}
+		for _, s := range filter(w.sandboxes, func(s *sandbox) bool { return s.onlyHost == id }) {
+			if d.State == "drained" || !bytes.Contains(asJSON(d), []byte(s.id)) {
+				return fmt.Errorf("it does not name %s, which has no other host: %s", s.id, asJSON(d))
+			}
+		}
+		return unless(d.Move.Pending == 0, "it is %s", asJSON(d))
 	})
 	w.uncordon()
 	w.await("the end of the moves", func() (err error) {

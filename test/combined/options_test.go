@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/test/combined/fakehost"
+	"github.com/paddock-dev/paddock/test/fakehost"
 )
 
 const (

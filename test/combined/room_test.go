@@ -11,6 +11,7 @@ import (
 type need struct {
 	tenant                      *tenant
 	sandboxes, units, diskBytes int64
+	hostDisk                    int64    // what the new sandboxes need of the hosts' disks
 	pinned                      bool     // the new sandboxes cannot use every host
 	wakes                       *sandbox // needs its units and a slot on its host, if it is paused
 }
@@ -18,12 +19,14 @@ type need struct {
 func toWake(s *sandbox) need { return need{tenant: s.tenant, wakes: s} }
 
 func toCreate(t *tenant, s state, count int64) need {
-	return need{tenant: t, sandboxes: count, units: count * s.units, diskBytes: count * s.diskBytes, pinned: s.pinned}
+	return need{tenant: t, sandboxes: count, units: count * s.units, diskBytes: count * s.diskBytes, hostDisk: count * s.diskBytes, pinned: s.pinned}
 }
 
 // makeRoom pauses or deletes one object if something that n needs is really missing, as a user would.
 func (w *world) makeRoom(n need, began time.Time) {
-	if w.helpMoves(); n.tenant == nil {
+	w.helpMoves()
+	w.growDisks(n.hostDisk)
+	if n.tenant == nil {
 		return
 	}
 	w.adoptWaiters()

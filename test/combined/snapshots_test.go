@@ -168,11 +168,10 @@ func (w *world) rollBackBy(s *sandbox, n *snapshot, ref string, mayFail ...strin
 	w.read(s)
 }
 
-func (w *world) clone() {
-	s := w.pick(noVolume)
+func (w *world) clone(s *sandbox) {
 	r := client.CloneRequest{RequestID: w.unique("clone"), SandboxID: s.id, Count: 1, Memory: w.drawMemory(s), Mode: oneOf(w, client.BatchAll, client.BatchBestEffort)}
 	each := sandbox{tenant: s.tenant, label: s.label, state: s.saved(r.Memory)}
-	if w.oneIn(2) && s.units == 1 && portable.has(s) {
+	if w.oneIn(2) && s.units == 1 && s.diskBytes <= layerBytes && portable.has(s) {
 		r.Count = 2
 	}
 	if w.oneIn(3) {

@@ -49,6 +49,8 @@ type world struct {
 	operator *client.Client
 	coverage *coverage
 	events   eventLog
+	store    *gatedStore // nil with real hosts
+	landlord *tenant     // owns the sandboxes that crowd the disks
 
 	tenant  *tenant  // who acts in this step
 	inUse   []string // the objects of this step, which are never removed to make room
@@ -57,12 +59,17 @@ type world struct {
 	serial  int
 	commits int
 
+	slow     []operation // of which a round has only a few
+	slowLeft []operation // those that have not had their turn
+	crowd    []blocker   // one for each host while the disks are crowded
+
 	draining  bool
 	cordoned  string
 	helping   bool // helpMoves is running
 	crashNext bool // the master is killed during the next call that is safe to repeat
 	rewound   bool // until the recovery
 	crashed   bool // in this step
+	storeHung bool // for longer than the master waits, in some step
 	uploads   bool // the master makes copies unasked
 
 	quarantined [][2]string // the host and ID of each item that a recovery has quarantined
@@ -99,13 +106,14 @@ func newWorld(t *testing.T, newHosts func(*world) hosts, env ...string) *world {
 	w.image = service.BusyboxImage(t, registry, "cat", "head", "httpd", "sleep", "tee", "true")
 	w.AddTemplate(template, w.image, "--writable-layer-size", "64Mi")
 	w.check(errOf(w.operator.ShareTemplate(w.ctx, template, true)))
-	for _, name := range []string{"red", "blue"} {
+	for _, name := range []string{"red", "blue", "landlord"} {
 		grants := &client.TenantGrants{Sandboxes: true, Hosts: true, HostMounts: true, Capabilities: true, PrivateNetworks: true}
 		w.check(errOf(w.operator.CreateTenant(w.ctx, client.TenantCreateRequest{Name: name, Grants: grants, Quota: quota})))
 		key, err := w.operator.CreateKey(w.ctx, client.KeyCreateRequest{Tenant: name})
 		w.check(err)
 		w.tenants = append(w.tenants, &tenant{name: name, Client: w.newClient(key.Secret)})
 	}
+	w.tenants, w.landlord = w.tenants[:2], w.tenants[2]
 	w.followEvents()
 	return w
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
 )
 
@@ -49,7 +50,7 @@ func addFile(set *statefiles.Set, as *hostpb.StateFile, object any) error {
 
 func (h *Host) addVolumes(set *statefiles.Set, ids ...string) (err error) {
 	for _, id := range ids {
-		err = cmp.Or(err, addFile(set, &hostpb.StateFile{VolumeId: id, VolumeVersion: h.volumes[id].Version}, h.volumes[id]))
+		err = cmp.Or(err, addFile(set, &hostpb.StateFile{VolumeId: id, VolumeVersion: h.Volumes[id].Version}, h.Volumes[id]))
 	}
 	return err
 }
@@ -57,7 +58,7 @@ func (h *Host) addVolumes(set *statefiles.Set, ids ...string) (err error) {
 func (h *Host) export(set *statefiles.Set, r *hostpb.StateExport) error {
 	id, state := r.GetId(), set.State
 	add := func(object any, template, artifact string, memory bool) error {
-		state.TemplateId, state.ArtifactId, state.ArtifactSha256 = template, artifact, h.artifacts[artifact]
+		state.TemplateId, state.ArtifactId, state.ArtifactSha256 = template, artifact, h.checksums[artifact]
 		if state.Driver, state.Arch, state.WithMemory = host.DriverRunsc, runtime.GOARCH, memory; memory {
 			state.Runtime = runtimeVersion
 		}
@@ -75,28 +76,28 @@ func (h *Host) export(set *statefiles.Set, r *hostpb.StateExport) error {
 			return err
 		}
 		state.HostMounts = n.HostMounts
-		return add(n, n.Info.GetTemplateId(), n.Info.GetArtifactId(), n.Info.GetWithMemory())
+		return add(n, n.GetTemplateId(), n.GetArtifactId(), n.GetWithMemory())
 	}
 	s, err := h.find(id)
 	switch {
 	case err != nil:
 		return err
-	case s.Info.GetGeneration() != r.GetGeneration():
+	case s.GetGeneration() != r.GetGeneration():
 		return errStale(id)
-	case s.running():
+	case !s.paused():
 		return fault.New(fault.StateConflict, "sandbox %s is running", id)
 	case s.damaged:
 		return errDamaged(id)
 	}
-	state.Generation, state.NetworkRevision, state.HostMounts = s.Info.GetGeneration(), s.Info.GetNetworkRevision(), len(s.Spec.GetMounts()) > 0
-	return cmp.Or(add(s, s.Info.GetTemplateId(), s.Info.GetArtifactId(), s.Info.GetWithMemory()), h.addVolumes(set, s.Info.GetVolumeIds()...))
+	state.Generation, state.NetworkRevision, state.HostMounts = s.GetGeneration(), s.GetNetworkRevision(), len(s.Spec.GetMounts()) > 0
+	return cmp.Or(add(s, s.GetTemplateId(), s.GetArtifactId(), s.GetWithMemory()), h.addVolumes(set, s.GetVolumeIds()...))
 }
 
 // incoming is the content of an install.
 type incoming struct {
-	sandbox  *sandbox
-	snapshot *snapshot
-	volumes  map[string]*volume
+	sandbox  *Sandbox
+	snapshot *Snapshot
+	volumes  map[string]*Volume
 }
 
 func (h *Host) receive(ctx context.Context, link *statelink.Link, r *hostpb.StateInstall, dir string) error {
@@ -112,11 +113,11 @@ func (h *Host) receive(ctx context.Context, link *statelink.Link, r *hostpb.Stat
 	if err := receiver.Receive(ctx); err != nil {
 		return err
 	}
-	in := incoming{volumes: map[string]*volume{}}
+	in := incoming{volumes: map[string]*Volume{}}
 	for f, path := range paths {
 		var object any = &in.sandbox
 		if id := f.GetVolumeId(); id != "" {
-			in.volumes[id] = &volume{generation: r.GetVolumeGenerations()[id]}
+			in.volumes[id] = &Volume{generation: r.GetVolumeGenerations()[id]}
 			object = in.volumes[id]
 		} else if state.GetKind() == hostpb.StateKind_STATE_KIND_SNAPSHOT {
 			object = &in.snapshot
@@ -127,9 +128,9 @@ func (h *Host) receive(ctx context.Context, link *statelink.Link, r *hostpb.Stat
 		}
 	}
 	return h.locked(func() error {
-		err := h.install(state, in, r)
+		err := h.awaitEvictions(ctx, func() error { return h.install(state, in, r) })
 		if err == nil {
-			link.Done(h.usage())
+			link.Done(h.truth())
 		}
 		return err
 	})
@@ -145,19 +146,25 @@ func (h *Host) install(state statelink.State, in incoming, r *hostpb.StateInstal
 	case r.GetReadOnly():
 		h.versions[r.GetName()] = in.volumes[id].Files
 		return nil
-	case state.GetArtifactId() != "" && h.artifacts[state.GetArtifactId()] == "":
+	case state.GetArtifactId() != "" && !h.Artifacts[state.GetArtifactId()]:
 		return fault.New(fault.ArtifactNotFound, "artifact %s", state.GetArtifactId())
-	case in.snapshot != nil:
-		h.snapshots[id] = cmp.Or(h.snapshots[id], in.snapshot)
+	case h.Snapshots[id] != nil:
+		return nil
+	}
+	if err := h.claim(h.claimOf(in), nil); err != nil {
+		return err
+	}
+	if in.snapshot != nil {
+		h.Snapshots[id] = in.snapshot
 		return nil
 	}
 	for volumeID, v := range in.volumes {
-		old := h.volumes[volumeID]
+		old := h.Volumes[volumeID]
 		same := old != nil && old.generation == v.generation
 		switch holder := h.holder(volumeID); {
 		case old != nil && old.generation > v.generation:
 			return errStale(volumeID)
-		case holder != nil && holder != h.sandboxes[id] && (!same || in.sandbox != nil):
+		case holder != nil && holder != h.Sandboxes[id] && (!same || in.sandbox != nil):
 			return h.checkFree(volumeID)
 		case same:
 			in.volumes[volumeID] = old // it may have newer writes
@@ -170,17 +177,34 @@ func (h *Host) install(state statelink.State, in incoming, r *hostpb.StateInstal
 		if err := h.dropSandbox(id, r.GetGeneration()); err != nil {
 			return err
 		}
-		s.Info.Generation, s.Info.WithMemory = r.GetGeneration(), s.Info.GetWithMemory() && !r.GetFilesOnly()
-		s.Files, h.sandboxes[id] = s.Files.saved(s.Info.GetWithMemory()), s
+		s.Generation, s.WithMemory = r.GetGeneration(), s.GetWithMemory() && !r.GetFilesOnly()
+		s.Files = s.Files.saved(s.GetWithMemory())
+		h.add(s)
 	}
 	for volumeID, v := range in.volumes {
-		h.volumes[volumeID] = v
+		h.Volumes[volumeID] = v
 	}
 	return nil
 }
 
+// claimOf returns the disk space of an install.
+func (h *Host) claimOf(in incoming) room.Claim {
+	c := room.Claim{Kind: room.Install}
+	if in.sandbox != nil {
+		c = room.Claim{Kind: room.Resume, Bytes: in.sandbox.GetKeptBytes()}
+	} else if in.snapshot != nil {
+		c.Bytes = in.snapshot.GetSizeBytes()
+	}
+	for id, v := range in.volumes {
+		if h.Volumes[id] == nil {
+			c.Bytes += v.Size
+		}
+	}
+	return c
+}
+
 func (h *Host) dropSandbox(id string, generation int64) error {
-	if s := h.sandboxes[id]; s != nil && s.Info.GetGeneration() > generation {
+	if s := h.Sandboxes[id]; s != nil && s.GetGeneration() > generation {
 		return errStale(id)
 	}
 	h.remove(id)
@@ -190,12 +214,12 @@ func (h *Host) dropSandbox(id string, generation int64) error {
 // DropState removes a sandbox or volume that has moved.
 func (h *Host) DropState(_ context.Context, r *hostpb.DropStateRequest) (*hostpb.DropStateResponse, error) {
 	id := r.GetId()
-	if v := h.volumes[id]; v != nil && v.generation > r.GetGeneration() {
+	if v := h.Volumes[id]; v != nil && v.generation > r.GetGeneration() {
 		return nil, errStale(id)
 	}
 	if err := cmp.Or(h.checkFree(id), h.dropSandbox(id, r.GetGeneration())); err != nil {
 		return nil, err
 	}
-	delete(h.volumes, id)
-	return &hostpb.DropStateResponse{Truth: h.usage()}, nil
+	delete(h.Volumes, id)
+	return &hostpb.DropStateResponse{Truth: h.truth()}, nil
 }

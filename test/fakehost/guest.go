@@ -26,44 +26,65 @@ var addresses atomic.Uint32
 // guest is one generation of a running sandbox.
 type guest struct {
 	h       *Host
-	s       *sandbox
+	s       *Sandbox
 	server  *http.Server
 	stopped chan struct{}
 	signals chan int32
 }
 
-func (h *Host) startGuest(s *sandbox) error {
+// startGuest returns the address of a new guest of s.
+func (h *Host) startGuest(s *Sandbox) (ip string, _ error) {
+	g := &guest{h: h, s: s, stopped: make(chan struct{}), signals: make(chan int32, 1)}
+	if !h.o.Guests {
+		s.guest = g
+		return fmt.Sprint("10.0.0.", 2+s.starts%250), nil // Nothing connects to it.
+	}
 	n := addresses.Add(1)
-	ip := fmt.Sprintf("127.%d.%d.%d", 1+n>>16, byte(n>>8), byte(n))
+	ip = fmt.Sprintf("127.%d.%d.%d", 1+n>>16, byte(n>>8), byte(n))
 	l, err := net.Listen("tcp", net.JoinHostPort(ip, strconv.Itoa(Port)))
 	if err != nil {
-		return err
+		return "", err
 	}
-	g := &guest{h: h, s: s, stopped: make(chan struct{}), signals: make(chan int32, 1)}
 	g.server = &http.Server{Addr: l.Addr().String(), Handler: g}
-	go func() { _ = g.server.Serve(l) }()              // it ends at stopGuest
-	s.guest, s.usedAt = g, time.Now().Add(time.Second) // the call that it was started for needs time to arrive
-	s.Info.State, s.Info.Ip, s.Info.KeptBytes, s.Info.WithMemory = hostpb.SandboxState_SANDBOX_STATE_RUNNING, ip, 0, false
-	return nil
+	go func() { _ = g.server.Serve(l) }() // It ends at stopGuest.
+	s.guest = g
+	h.touch(s, time.Second) // The call that it was started for needs time to arrive.
+	return ip, nil
 }
 
-func (h *Host) stopGuest(s *sandbox) {
-	if !s.running() {
+func (s *Sandbox) stopGuest() {
+	if s.guest == nil {
 		return
 	}
-	_ = s.guest.server.Close() // its clients see the end
-	close(s.guest.stopped)
-	s.guest, s.Info.State, s.Info.Ip, s.Info.KeptBytes = nil, hostpb.SandboxState_SANDBOX_STATE_PAUSED, "", savedBytes
-	for _, id := range s.Info.GetVolumeIds() {
-		h.volumes[id].Version++
+	if s.guest.server != nil {
+		_ = s.guest.server.Close() // Its clients see the end.
 	}
+	close(s.guest.stopped)
+	s.guest = nil
+}
+
+// touch lets the idle time of s begin after a delay.
+func (h *Host) touch(s *Sandbox, delay time.Duration) {
+	s.usedAt = time.Now().Add(delay)
+	if h.o.Guests && s.idleAfter() > 0 {
+		time.AfterFunc(delay+s.idleAfter(), h.early.Fire)
+	}
+}
+
+func (s *Sandbox) idleAfter() time.Duration {
+	return time.Duration(s.Spec.GetIdlePauseMs()) * time.Millisecond
+}
+
+// unused reports whether the idle pause of a guest is due.
+func (s *Sandbox) unused() bool {
+	return s.idleAfter() > 0 && s.guest != nil && s.uses == 0 && time.Since(s.usedAt) >= s.idleAfter()
 }
 
 var errNotRunning = fault.New(fault.SandboxNotReady, "the sandbox is paused")
 
-func (h *Host) findRunning(id string) (*sandbox, error) {
+func (h *Host) findRunning(id string) (*Sandbox, error) {
 	s, err := h.find(id)
-	if err == nil && !s.running() {
+	if err == nil && (s.guest == nil || s.GetState() != running) {
 		err = errNotRunning
 	}
 	return s, err
@@ -71,23 +92,24 @@ func (h *Host) findRunning(id string) (*sandbox, error) {
 
 // use serves a stream, during which the sandbox is not idle.
 func (h *Host) use(id string, do func(*guest) error) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.Lock()
+	defer h.Unlock()
 	s, err := h.findRunning(id)
 	if err == nil {
 		g := s.guest
 		s.uses++
-		h.mu.Unlock()
+		h.Unlock()
 		err = do(g)
-		h.mu.Lock()
-		s.uses, s.usedAt = s.uses-1, time.Now()
+		h.Lock()
+		s.uses--
+		h.touch(s, 0)
 	}
 	return serve.GRPCError(err)
 }
 
 func (g *guest) read(name string) (data []byte, _ error) {
-	g.h.mu.Lock()
-	defer g.h.mu.Unlock()
+	g.h.Lock()
+	defer g.h.Unlock()
 	if g.s.guest != g {
 		return nil, errNotRunning
 	}
@@ -96,8 +118,8 @@ func (g *guest) read(name string) (data []byte, _ error) {
 }
 
 func (g *guest) write(data []byte, names ...string) error {
-	g.h.mu.Lock()
-	defer g.h.mu.Unlock()
+	g.h.Lock()
+	defer g.h.Unlock()
 	if g.s.guest != g {
 		return errNotRunning
 	}
@@ -258,7 +280,7 @@ func (h *Host) RemoveFile(_ context.Context, r *hostpb.RemoveFileRequest) (*host
 }
 
 // findFile returns a running sandbox if it has the file.
-func (h *Host) findFile(id, name string) (*sandbox, error) {
+func (h *Host) findFile(id, name string) (*Sandbox, error) {
 	s, err := h.findRunning(id)
 	if err != nil {
 		return nil, err

@@ -11,10 +11,12 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
-type snapshot struct {
-	Info       *hostpb.Snapshot
+// Snapshot is a snapshot of a host. A transfer carries its exported fields.
+type Snapshot struct {
+	*hostpb.Snapshot
 	Privileges *hostpb.Privileges
 	HostMounts bool
 	Files      files
@@ -22,8 +24,8 @@ type snapshot struct {
 	damaged bool
 }
 
-func (h *Host) intactSnapshot(id string) (*snapshot, error) {
-	switch n := h.snapshots[id]; {
+func (h *Host) intactSnapshot(id string) (*Snapshot, error) {
+	switch n := h.Snapshots[id]; {
 	case n == nil:
 		return nil, fault.New(fault.SnapshotNotFound, "snapshot %s on host %s", id, h.o.ID)
 	case n.damaged:
@@ -37,50 +39,52 @@ func (h *Host) intactSnapshot(id string) (*snapshot, error) {
 func (h *Host) CreateSnapshot(_ context.Context, r *hostpb.CreateSnapshotRequest) (*hostpb.CreateSnapshotResponse, error) {
 	id, memory := r.GetSnapshotId(), r.GetWithMemory()
 	switch s, err := h.find(r.GetSandboxId()); {
-	case h.snapshots[id] != nil:
+	case h.Snapshots[id] != nil:
 	case err != nil:
 		return nil, err
-	case memory && !s.running() && !s.Info.GetWithMemory():
+	case memory && h.NoMemory:
+		return nil, errNoMemory
+	case memory && s.paused() && !s.GetWithMemory():
 		return nil, fault.New(fault.Unsupported, "sandbox %s was paused without memory", r.GetSandboxId())
 	default:
-		h.snapshots[id] = &snapshot{Privileges: s.Spec.GetPrivileges(), HostMounts: len(s.Spec.GetMounts()) > 0, Files: s.Files.saved(memory), Info: &hostpb.Snapshot{
-			SnapshotId: id, SandboxId: r.GetSandboxId(), TemplateId: s.Info.GetTemplateId(), ArtifactId: s.Info.GetArtifactId(), Driver: s.Info.GetDriver(),
-			WithMemory: memory, SizeBytes: savedBytes, Resources: proto.CloneOf(s.Info.GetResources()), WritableBytes: s.Spec.GetWritableBytes(),
+		size := savedBytes + s.Bulk
+		if !s.paused() { // That of a paused sandbox shares its files.
+			if err := h.claim(room.Claim{Kind: room.Snapshot, Bytes: size}, nil); err != nil {
+				return nil, err
+			}
+		}
+		h.Snapshots[id] = &Snapshot{Privileges: s.Spec.GetPrivileges(), HostMounts: len(s.Spec.GetMounts()) > 0, Files: s.Files.saved(memory), Snapshot: &hostpb.Snapshot{
+			SnapshotId: id, SandboxId: r.GetSandboxId(), TemplateId: s.GetTemplateId(), ArtifactId: s.GetArtifactId(), Driver: s.GetDriver(),
+			WithMemory: memory, SizeBytes: size, Resources: proto.CloneOf(s.GetResources()), WritableBytes: s.Spec.GetWritableBytes(),
 		}}
 	}
-	return &hostpb.CreateSnapshotResponse{Snapshot: h.snapshots[id].Info, Truth: h.usage()}, nil
+	return &hostpb.CreateSnapshotResponse{Snapshot: h.Snapshots[id].Snapshot, Truth: h.truth()}, nil
 }
 
 // DeleteSnapshot removes a snapshot.
 func (h *Host) DeleteSnapshot(_ context.Context, r *hostpb.DeleteSnapshotRequest) (*hostpb.DeleteSnapshotResponse, error) {
-	existed := h.snapshots[r.GetSnapshotId()] != nil
-	delete(h.snapshots, r.GetSnapshotId())
-	return &hostpb.DeleteSnapshotResponse{Existed: existed, Truth: h.usage()}, nil
-}
-
-// ListSnapshots describes all snapshots.
-func (h *Host) ListSnapshots(context.Context, *hostpb.ListSnapshotsRequest) (*hostpb.ListSnapshotsResponse, error) {
-	list := &hostpb.ListSnapshotsResponse{}
-	for _, n := range h.snapshots {
-		list.Snapshots = append(list.Snapshots, n.Info)
-	}
-	return list, nil
+	existed := h.Snapshots[r.GetSnapshotId()] != nil
+	delete(h.Snapshots, r.GetSnapshotId())
+	return &hostpb.DeleteSnapshotResponse{Existed: existed, Truth: h.truth()}, nil
 }
 
 // RollbackSandbox restarts a sandbox with the files of a snapshot.
 func (h *Host) RollbackSandbox(_ context.Context, r *hostpb.RollbackSandboxRequest) (*hostpb.RollbackSandboxResponse, error) {
-	info, err := h.transition(r.GetSandboxId(), r.GetGeneration(), func(s *sandbox) error {
+	info, err := h.transition(r.GetSandboxId(), r.GetGeneration(), func(s *Sandbox) error {
 		n, err := h.intactSnapshot(r.GetSnapshotId())
 		if errors.Is(err, fault.MemoryImageDamaged) {
 			return fault.Wrap(fault.RollbackFailed, err, "sandbox %s", r.GetSandboxId())
 		} else if err != nil {
 			return err
 		}
-		h.stopGuest(s)
+		if err := h.admitResume(s); err != nil {
+			return err
+		}
+		h.suspend(s)
 		s.Files = maps.Clone(n.Files)
-		return h.startGuest(s)
+		return h.start(s)
 	})
-	return &hostpb.RollbackSandboxResponse{Sandbox: info, Truth: h.usage()}, err
+	return &hostpb.RollbackSandboxResponse{Sandbox: info, Truth: h.truth()}, err
 }
 
 // ExportRoot sends one empty directory: sandboxes never see the files of their template.
