@@ -38,7 +38,7 @@ func upgradeInOrder(t *testing.T, version string) {
 			c.WaitStarted(c.Launch(host, "PADDOCK_ON_STOP=kill"))
 		}
 	}()
-	image := service.BusyboxImage(t, c.Registry)
+	image := service.BusyboxImage(t, c.Registry, "head", "md5sum")
 	c.AddTemplate("box", image, "--writable-layer-size", "32Mi", "--memory", "128Mi", "--cpu", "100m")
 	create := func(template, host string) string {
 		return strings.TrimSpace(c.Must("sandbox", "create", template, "--node", host))
@@ -98,6 +98,7 @@ func upgradeInOrder(t *testing.T, version string) {
 	check(t, err)
 	refusedFor("master " + machine)
 	replace("master1")
+	createBehindPausedSandbox(t, c, version)
 	if version <= lastWithoutWatch {
 		_, listErr := c.Master.ListCommands(t.Context(), kept[0])
 		_, watchErr := c.Master.WatchCommand(t.Context(), kept[0], 2, client.WatchOptions{})
@@ -137,6 +138,47 @@ func upgradeInOrder(t *testing.T, version string) {
 	}
 	use("finalize")
 	c.Must(append([]string{"sandbox", "delete", create("old-center", "host0"), create("old-hosts", "host1")}, kept...)...)
+}
+
+// createBehindPausedSandbox asks an old host for the disk space of its paused sandbox. The new masters evict that from
+// a host of 0.5.0. A host of 0.4.0 keeps it, so they refuse the create.
+func createBehindPausedSandbox(t *testing.T, c *cluster.Cluster, version string) {
+	const host = "host1"
+	awaitHost := func(what string, ok func(*client.Host) bool) (h *client.Host) {
+		c.Eventually(host+" to report "+what, func() bool {
+			var err error
+			h, err = c.Master.GetHost(t.Context(), host)
+			return err == nil && ok(h)
+		})
+		return h
+	}
+	setQuota := func(flags ...string) {
+		c.Must(append([]string{"host", "quota", host}, flags...)...)
+		awaitHost("its quota", func(h *client.Host) bool { return h.Quota == nil || !h.Quota.Drift })
+	}
+	const sumOfFile = "md5sum </root/file"
+	paused := strings.TrimSpace(c.Must("sandbox", "create", "box", "--node", host))
+	sum := c.Must("sandbox", "exec", paused, "--", "sh", "-c", "head -c 20000000 /dev/urandom >/root/file; "+sumOfFile)
+	c.Must("sandbox", "pause", paused)
+	h := awaitHost("the pause", func(h *client.Host) bool { return h.Allocated.Slots == 1 && h.Allocated.DiskBytes > 48<<20 })
+	// What is left is too little for the create, and too much for an eviction in the background.
+	setQuota("--disk", fmt.Sprint((h.Allocated.DiskBytes+h.WakeRoomBytes)>>20+40, "Mi"))
+
+	r := c.Try("sandbox", "create", "box", "--node", host, "--disk", "48Mi")
+	s, err := c.Master.GetSandbox(t.Context(), paused)
+	check(t, err)
+	if evicts := version != fourth; s.Evicted != evicts || (r.Code == 0) != evicts || !evicts && !strings.Contains(r.Stderr, "no_capacity") {
+		t.Fatalf("the create exited with %d: %s; the paused sandbox is %+v", r.Code, r.Stderr, s)
+	}
+	if r.Code == 0 {
+		c.Must("sandbox", "delete", strings.TrimSpace(r.Stdout))
+	}
+	setQuota("--reset")
+	c.Eventually("the resume", func() bool { return c.Try("sandbox", "resume", paused).Code == 0 }) // A master may still see the quota.
+	if got := c.Must("sandbox", "exec", paused, "--", "sh", "-c", sumOfFile); got != sum {
+		t.Errorf("the file has the sum %q, want %q", got, sum)
+	}
+	c.Must("sandbox", "delete", paused)
 }
 
 // The chart replaces the pods of all roles at once, so the masters may well be last.

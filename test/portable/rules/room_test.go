@@ -16,11 +16,11 @@ import (
 // largeDisk is more than a full host has left, and more than it frees in the background.
 const largeDisk = 160 * mib
 
-// newBulkySleeper pauses a sandbox with 50 MiB of files on the only host that is not cordoned.
-func (c *cluster) newBulkySleeper() sleeper {
+// newSleeperOf pauses a sandbox with so many bytes of files.
+func (c *cluster) newSleeperOf(bytes int64) sleeper {
 	c.t.Helper()
 	id := c.create(rig.Template)
-	sum, err := c.Shell(c.t.Context(), id, "head -c 52428800 /dev/urandom >/root/file; echo $$ >/dev/shm/file; "+sumOfFiles)
+	sum, err := c.Shell(c.t.Context(), id, fmt.Sprintf("head -c %d /dev/urandom >/root/file; echo $$ >/dev/shm/file; %s", bytes, sumOfFiles))
 	c.Check(err)
 	c.Must("sandbox", "pause", id)
 	return sleeper{id, sum}
@@ -43,7 +43,7 @@ func (c *cluster) fill() (added []sleeper) {
 		other := c.Hosts[1-i].ID
 		c.Must("host", "cordon", other)
 		for c.leftOn(h.ID) > largeDisk-20*mib {
-			added = append(added, c.newBulkySleeper())
+			added = append(added, c.newSleeperOf(50*mib))
 		}
 		c.Must("host", "uncordon", other)
 	}
@@ -130,15 +130,37 @@ func TestSnapshotEvictsForTheWakeRoom(t *testing.T) {
 	}
 }
 
+// A create may upload at most 1.5 times the bytes of the fewest sandboxes, taken in order, that give it room.
 func TestCreateEvictsNoMoreThanItNeeds(t *testing.T) {
 	c := startCluster(t, rig.Options{Hosts: 1, Env: []string{"PADDOCK_SWEEP_INTERVAL=1m"}}) // Nothing leaves in the background.
+	// The first upload also stores the runtime, which all later ones share.
+	first := c.create(rig.Template)
+	c.Check(c.pauseDurably(first))
+	c.Must("sandbox", "resume", first)
+	c.Must("sandbox", "delete", first)
+
 	var all []sleeper
-	for range 4 {
-		all = append(all, c.newSleeper(rig.Template))
+	for _, size := range []int64{12, 6, 20, 24, 1} { // The last keeps the wake room the same.
+		all = append(all, c.newSleeperOf(size*mib))
 	}
 	c.leaveRoomFor70MiB(all...)
+	const lacking = 30 * mib
+	var fewest int64
+	want := make([]bool, len(all))
+	for i := 0; fewest < lacking; i++ {
+		fewest += c.info(all[i].id).SavedBytes
+		want[i] = true
+	}
+
+	before := c.storedSizes()
 	c.Must("sandbox", "create", rig.Template, "--cpu", "1", "--memory", "128Mi", "--disk", "100Mi")
-	if got := c.evicted(all...); !slices.Equal(got, []bool{true, true, false, false}) {
-		t.Errorf("for 30 MiB, these sandboxes of 20 MiB were evicted: %v", got)
+	var uploaded int64
+	for path, size := range c.storedSizes() {
+		uploaded += size - before[path]
+	}
+	ratio := float64(uploaded) / float64(fewest)
+	t.Logf("the create uploaded %d bytes, and the fewest sandboxes have saved %d: a ratio of %.2f", uploaded, fewest, ratio)
+	if got := c.evicted(all...); !slices.Equal(got, want) || ratio > 1.5 {
+		t.Errorf("these sandboxes were evicted: %v; want %v, and a ratio of at most 1.5", got, want)
 	}
 }
