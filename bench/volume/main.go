@@ -26,7 +26,7 @@ import (
 const (
 	mib         = 1 << 20
 	smallWrite  = 4 << 10
-	smallWrites = 100
+	smallWrites = 300
 )
 
 // workload is timed on a volume that has just been mounted, and of which nothing is cached.
@@ -72,7 +72,7 @@ func workloads(size int64) []workload {
 
 func main() {
 	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
-	rounds := flag.Int("n", 7, "rounds, after one that is not counted")
+	rounds := flag.Int("n", 20, "rounds, after one that is not counted; with an even number, each side goes first equally often")
 	size := flag.Int64("mib", 256, "size of the file; the disk needs about three times that")
 	work := flag.String("work", "/var/tmp", "scratch directory on a real disk")
 	flag.Parse()
@@ -144,10 +144,14 @@ func (r *rig) sample(ctx context.Context, w workload, forced bool) time.Duration
 	bench.Check(unix.Stat(data, &root))
 	device := bench.Must(filepath.EvalSymlinks(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(root.Dev), unix.Minor(root.Dev))))
 	r.direct = strings.TrimSpace(string(bench.Must(os.ReadFile(device+"/loop/dio")))) == "1"
-	if forced {
-		loop := bench.Must(os.Open("/dev/" + filepath.Base(device)))
-		bench.Check(errors.Join(unix.IoctlSetInt(int(loop.Fd()), unix.LOOP_SET_DIRECT_IO, 1), loop.Close()))
+	// Both sides make this call and then settle, so that neither pays for the writes of the mount.
+	mode := 0
+	if forced || r.direct {
+		mode = 1
 	}
+	loop := bench.Must(os.Open("/dev/" + filepath.Base(device)))
+	bench.Check(errors.Join(unix.IoctlSetInt(int(loop.Fd()), unix.LOOP_SET_DIRECT_IO, mode), loop.Close()))
+	bench.Settle(r.Dir)
 
 	f := bench.Must(os.OpenFile(filepath.Join(data, "file"), os.O_CREATE|os.O_RDWR, 0o600))
 	defer f.Close()
