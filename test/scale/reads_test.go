@@ -42,6 +42,7 @@ var growing = map[string]string{
 	"/cube/sandbox/metrics":                     "the running sandboxes",
 	"/cube/usage":                               "the running sandboxes",
 	"/cube/lookup":                              "a search for a part of a name",
+	"/cube/installation/runtimes":               "the durable copies with memory",
 	"/cube/template/compat":                     "the templates",
 	"/internal/meta/nodes/{node_id}/drain":      "one host's contents",
 	"/internal/meta/nodes/{node_id}/quarantine": "one host's contents",
