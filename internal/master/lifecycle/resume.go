@@ -149,6 +149,9 @@ func (r *resumer) finish(ctx context.Context) error {
 		return err
 	case errors.Is(err, fault.ResumeFailed), s.Loss() == sandbox.LossDamage:
 		r.meet(sandbox.RestoreFailed, err)
+	case errors.Is(err, fault.DiskFull):
+		// Other programs have filled the disk, so waiting in the queue would not help. Another host may.
+		r.meet(sandbox.RestoreFailed, err)
 	case errors.Is(err, fault.SandboxNotReady) && r.call.Wakes(s):
 		// Either the host is still releasing the paused sandbox, or the outbox has met the full host before this call
 		// did.

@@ -1,10 +1,14 @@
 package rules
 
 import (
+	"fmt"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/test/portable/rig"
 )
 
@@ -50,4 +54,21 @@ func TestLackOfDiskSaysWhatWouldFreeIt(t *testing.T) {
 	refused("sandbox", "resume", paused)
 	c.Must("host", "uncordon", "host0")
 	refused("sandbox", "create", rig.Template, "--disk", "256Mi", "--wait", "2s")
+}
+
+// Another program fills the disk under a paused sandbox that is not evicted.
+func TestDurableSandboxLeavesAFullDisk(t *testing.T) {
+	c := startCluster(t, rig.Options{Hosts: 2, Disk: "2G", Env: []string{"PADDOCK_PAUSED_DISK=full", "PADDOCK_DURABLE_STATE=off"}})
+	durable, local := c.createOnFirst(rig.Template), c.createOnFirst(rig.Template)
+	c.shell(durable, "echo saved >/root/file", "")
+	c.Check(c.pauseDurably(durable))
+	c.Must("sandbox", "pause", local)
+
+	free, err := diskspace.Available(c.Hosts[0].DataDir)
+	c.Check(err)
+	c.Hosts[0].InMounts("fallocate", "-l", fmt.Sprint(free-32*mib), filepath.Join(c.Hosts[0].DataDir, "filler"))
+
+	c.failsWith(c.resume(client.ResumeRequest{SandboxID: local}), "disk_full")
+	c.Must("sandbox", "resume", durable)
+	c.shell(durable, "cat /root/file", "saved")
 }
