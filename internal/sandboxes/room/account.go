@@ -98,7 +98,8 @@ func (a Account) withoutSleepers() Account {
 	a.Free += a.sleepers.saved + a.SleeperTemplates
 	a.written -= a.sleepers.saved
 	a.unwritten -= a.sleepers.volumes
-	a.sleepers, a.SleeperTemplates = sleepers{}, 0
+	a.sleepers = sleepers{}
+	a.SleeperTemplates = 0
 	return a
 }
 

@@ -56,7 +56,7 @@ type Spread struct {
 	Peers   map[host.ID]int   // the group's sandboxes per host
 }
 
-// Affinity holds a request's placement constraints. It is read-only once Checked has returned it.
+// Affinity contains a request's placement constraints. It is read-only once Checked has returned it.
 type Affinity struct {
 	Terms     []Term // a host must match one of them; empty: any host
 	Preferred []Preferred
@@ -81,7 +81,8 @@ func (a Affinity) Checked() (*Affinity, error) {
 	if len(a.Terms) > maxTerms || len(a.Preferred) > maxTerms || len(a.Spread) > maxTerms {
 		errorf("affinity has more than %d terms of one kind", maxTerms)
 	}
-	a.Terms, a.Preferred = slices.Clone(a.Terms), slices.Clone(a.Preferred)
+	a.Terms = slices.Clone(a.Terms)
+	a.Preferred = slices.Clone(a.Preferred)
 	for i, t := range a.Terms {
 		a.Terms[i] = t.check(fmt.Sprintf("term %d", i), errorf)
 	}
@@ -176,7 +177,8 @@ func ParseSelector(text string, allowed []string) (Term, error) {
 	}
 	for _, r := range t {
 		if !slices.Contains(builtInLabels, r.Key) && !slices.Contains(allowed, r.Key) {
-			return nil, LabelNotAllowed(fmt.Sprintf("selector: label %.80q is not allowed: the allowed labels are %s", r.Key, strings.Join(slices.Concat(builtInLabels, allowed), ", ")))
+			return nil, LabelNotAllowed(fmt.Sprintf("selector: label %.80q is not allowed: the allowed labels are %s",
+				r.Key, strings.Join(slices.Concat(builtInLabels, allowed), ", ")))
 		}
 	}
 	a, err := Affinity{Terms: []Term{t}}.Checked()
@@ -209,7 +211,7 @@ type LargeSize struct {
 	ClusterLabels []string `yaml:"cluster_labels"`
 }
 
-// AffinityConfig holds the constraints that a cluster adds to requests, by instance type.
+// AffinityConfig contains the constraints that a cluster adds to requests, by instance type.
 type AffinityConfig struct {
 	Types       map[string]TypeAffinity `yaml:"affinityconf"`
 	LargeSizes  map[string]LargeSize    `yaml:"large_size_affinity_conf"`
@@ -275,7 +277,10 @@ func (p *AffinityPolicy) AllowsLabel(key string) bool {
 
 // LabelNotAllowed returns the error for a label that requests may not select by.
 func LabelNotAllowed(message string) error {
-	return &fault.Error{Code: fault.InvalidInput, Message: message, Remedy: "correct the key, or ask the operator to add it to scheduler.node_affinity_selector_allowed_keys in the rules file"}
+	return &fault.Error{
+		Code: fault.InvalidInput, Message: message,
+		Remedy: "correct the key, or ask the operator to add it to scheduler.node_affinity_selector_allowed_keys in the rules file",
+	}
 }
 
 // Affinity returns the constraints for a request with the given instance type, size and annotations, or nil

@@ -39,7 +39,7 @@ func (r *Requirement) text() string {
 	return strings.TrimSpace(fmt.Sprintf("%.80s %s %.120s", r.Key, r.Operator, strings.Join(r.Values, "|")))
 }
 
-// matches is cycle.matchRequirement for a single host.
+// matches reports whether one host, with the given labels, satisfies the requirement.
 func (r *Requirement) matches(h *host.Record, labels map[string]string) bool {
 	value, ok := labels[r.Key]
 	listed := false

@@ -77,13 +77,16 @@ type BreakerConfig struct {
 // DefaultBreakerConfig blocks a host once half of at least five calls in 30 seconds have failed. It blocks
 // at most a fifth of the fleet.
 func DefaultBreakerConfig() BreakerConfig {
-	return BreakerConfig{Window: 30 * time.Second, MinCalls: 5, Rate: 0.5, Cooldown: 5 * time.Second, MaxCooldown: time.Minute, Probe: time.Minute, MaxShare: 0.2, Runtime: 0.5}
+	return BreakerConfig{
+		Window: 30 * time.Second, MinCalls: 5, Rate: 0.5, Cooldown: 5 * time.Second,
+		MaxCooldown: time.Minute, Probe: time.Minute, MaxShare: 0.2, Runtime: 0.5,
+	}
 }
 
 // buckets is the number of intervals in the sliding window.
 const buckets = 10
 
-// Breakers holds the per-host circuit breakers that all requests of a master share. It is safe for
+// Breakers contains the per-host circuit breakers that all requests of a master share. It is safe for
 // concurrent use. A nil *Breakers blocks no host.
 type Breakers struct {
 	conf BreakerConfig
@@ -129,7 +132,8 @@ func NewBreakers(c BreakerConfig) (*Breakers, error) {
 		errorf("rate %v: must be greater than 0 and at most 1", c.Rate)
 	}
 	if c.Cooldown <= 0 || c.MaxCooldown < c.Cooldown || c.Probe <= 0 {
-		errorf("cooldown %s, max_cooldown %s, probe %s: must be positive, and max_cooldown must be at least cooldown", c.Cooldown, c.MaxCooldown, c.Probe)
+		errorf("cooldown %s, max_cooldown %s, probe %s: must be positive, and max_cooldown must be at least cooldown",
+			c.Cooldown, c.MaxCooldown, c.Probe)
 	}
 	if !(c.MaxShare >= 0 && c.MaxShare <= 1) || !(c.Runtime >= 0 && c.Runtime <= 1) {
 		errorf("max_share %v, runtime_weight %v: must be between 0 and 1", c.MaxShare, c.Runtime)
@@ -145,8 +149,10 @@ func (b *Breakers) Reconfigure(to *Breakers) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.conf.Window != to.conf.Window {
-		for _, h := range b.hosts { // the bucket width changed
-			h.calls, h.failed, h.tick = [buckets]float64{}, [buckets]float64{}, 0
+		for _, h := range b.hosts { // The bucket width changed.
+			h.calls = [buckets]float64{}
+			h.failed = [buckets]float64{}
+			h.tick = 0
 		}
 	}
 	b.conf = to.conf
@@ -161,7 +167,7 @@ func (b *Breakers) Report(id host.ID, s sandbox.ID, o Outcome, now time.Time) {
 	h := b.hosts[id]
 	if h == nil {
 		if failed == 0 {
-			return // only hosts with failures are tracked
+			return // Only hosts with failures are tracked.
 		}
 		h = &breaker{id: id, state: BreakerMachine.Initial(), cooldown: b.conf.Cooldown}
 		b.hosts[id] = h
@@ -171,14 +177,15 @@ func (b *Breakers) Report(id host.ID, s sandbox.ID, o Outcome, now time.Time) {
 	case BreakerClosed:
 		h.count(b.conf.Window, failed, now)
 		if calls, failures := h.sums(); failures > 0 && calls >= float64(b.conf.MinCalls) && failures >= b.conf.Rate*calls {
-			h.opened, h.cooldown = now, b.conf.Cooldown
+			h.opened = now
+			h.cooldown = b.conf.Cooldown
 			b.transition(h, OnTripped, now.Add(h.cooldown))
 		} else if failures == 0 {
 			delete(b.hosts, id)
 		}
 	case BreakerHalfOpen:
 		switch {
-		case h.probe == "" || h.probe != s: // the result of an earlier call, not of the probe
+		case h.probe == "" || h.probe != s: // This is the result of an earlier call, not of the probe.
 		case failed > 0:
 			h.cooldown = min(b.conf.MaxCooldown, 2*h.cooldown)
 			b.transition(h, OnProbeFailed, now.Add(h.cooldown))
@@ -186,7 +193,7 @@ func (b *Breakers) Report(id host.ID, s sandbox.ID, o Outcome, now time.Time) {
 			b.transition(h, OnProbeSucceeded, time.Time{})
 			delete(b.hosts, id)
 		}
-	case BreakerOpen: // the call started before the breaker opened
+	case BreakerOpen: // The call started before the breaker opened.
 	}
 }
 
@@ -226,10 +233,13 @@ func (b *Breakers) Remove(id host.ID) {
 func (b *Breakers) transition(h *breaker, on BreakerEvent, until time.Time) {
 	to, err := BreakerMachine.Step(h.state, on, fsm.None{})
 	if err != nil {
-		panic(err) // the table above and the switch in Report disagree
+		panic(err) // The table above and the switch in Report disagree.
 	}
-	h.state, h.until, h.probe = to, until, ""
-	h.calls, h.failed = [buckets]float64{}, [buckets]float64{}
+	h.state = to
+	h.until = until
+	h.probe = ""
+	h.calls = [buckets]float64{}
+	h.failed = [buckets]float64{}
 	b.edits++
 }
 
@@ -239,7 +249,7 @@ func (b *Breakers) advance(h *breaker, now time.Time) {
 	case h.state == BreakerOpen && !now.Before(h.until):
 		b.transition(h, OnCooldownElapsed, time.Time{})
 	case h.state == BreakerHalfOpen && h.probe != "" && !now.Before(h.until):
-		h.probe = "" // the probe timed out; allow another
+		h.probe = "" // The probe timed out; allow another.
 		b.edits++
 	}
 }
@@ -248,7 +258,8 @@ func (b *Breakers) advance(h *breaker, now time.Time) {
 func (h *breaker) count(window time.Duration, failed float64, now time.Time) {
 	tick := now.UnixNano() / int64(window/buckets)
 	for t := max(h.tick+1, tick-buckets+1); t <= tick; t++ {
-		h.calls[t%buckets], h.failed[t%buckets] = 0, 0
+		h.calls[t%buckets] = 0
+		h.failed[t%buckets] = 0
 	}
 	h.tick = max(h.tick, tick)
 	h.calls[h.tick%buckets]++
@@ -257,7 +268,8 @@ func (h *breaker) count(window time.Duration, failed float64, now time.Time) {
 
 func (h *breaker) sums() (calls, failed float64) {
 	for i := range buckets {
-		calls, failed = calls+h.calls[i], failed+h.failed[i]
+		calls = calls + h.calls[i]
+		failed = failed + h.failed[i]
 	}
 	return calls, failed
 }
@@ -270,7 +282,8 @@ func (b *Breakers) startProbe(id host.ID, s sandbox.ID, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if h := b.hosts[id]; h != nil && h.state == BreakerHalfOpen && h.probe == "" {
-		h.probe, h.until = s, now.Add(b.conf.Probe)
+		h.probe = s
+		h.until = now.Add(b.conf.Probe)
 		b.edits++
 	}
 }
@@ -297,9 +310,11 @@ func (b *Breakers) blocked(v *View, now time.Time) bitset {
 	if b.cachedRoster == v.roster && b.cachedEdits == b.edits && (b.cachedUntil.IsZero() || now.Before(b.cachedUntil)) {
 		return b.cached
 	}
-	b.cachedUntil, b.sorted = time.Time{}, b.sorted[:0]
+	b.cachedUntil = time.Time{}
+	b.sorted = b.sorted[:0]
 	for _, h := range b.hosts {
-		if b.advance(h, now); h.state == BreakerOpen || h.probe != "" {
+		b.advance(h, now)
+		if h.state == BreakerOpen || h.probe != "" {
 			b.sorted = append(b.sorted, h)
 			if b.cachedUntil.IsZero() || h.until.Before(b.cachedUntil) {
 				b.cachedUntil = h.until
@@ -310,13 +325,14 @@ func (b *Breakers) blocked(v *View, now time.Time) bitset {
 		return cmp.Or(x.opened.Compare(y.opened), strings.Compare(string(x.id), string(y.id)))
 	})
 	budget := int(b.conf.MaxShare * float64(v.Len()))
-	b.cached = bitset(nil).fill(len(v.pages), 0) // allocate: a decision may still be reading the old set
+	b.cached = bitset(nil).fill(len(v.pages), 0) // The set is new, because a decision may still be reading the old one.
 	for _, h := range b.sorted {
 		if n, ok := v.roster.index.get(h.id); ok && budget > 0 {
 			b.cached[n/lanes] |= 1 << (n % lanes)
 			budget--
 		}
 	}
-	b.cachedRoster, b.cachedEdits = v.roster, b.edits
+	b.cachedRoster = v.roster
+	b.cachedEdits = b.edits
 	return b.cached
 }

@@ -34,7 +34,7 @@ type pageResult struct {
 	bestLanes, nextLanes uint64  // the lanes that have them
 }
 
-// shapeCache holds the results of all pages for one shape. A decision or a host's report changes only one
+// shapeCache contains the results of all pages for one shape. A decision or a host's report changes only one
 // page, so most results are still valid for the next request of that shape.
 type shapeCache struct {
 	pages []pageResult
@@ -61,12 +61,17 @@ const maxShapes = 64
 const maxSeenOnce = 512
 
 // cacheableScores depend only on the page, its reservations and the shape.
-var cacheableScores = []string{"least_allocated", "most_allocated", "template_locality", "create_pressure", "affinity_score", "topology_spread", "external_http_score", "binpack_score", "resource_fit_score", "create_concurrency_score"}
+var cacheableScores = []string{
+	"least_allocated", "most_allocated", "template_locality", "create_pressure", "affinity_score",
+	"topology_spread", "external_http_score", "binpack_score", "resource_fit_score", "create_concurrency_score",
+}
 
 // cache returns the cache for the request's shape, or nil if the request is not cacheable.
 func (c *cycle) cache(relaxed int) *shapeCache {
 	r := c.req
-	if !c.prof.cacheable || c.degraded || r.Explain || r.listAll || r.Affinity != nil || r.External != nil || r.Shares != nil || r.Direct != "" || r.Volumes || r.ReadOnly || r.EgressProxy || r.Pin != "" || r.Unfit != nil || r.IdlePause || !r.isCreate() || c.evicting || len(r.Scope) > 0 || len(r.FetchScope) > 0 || len(r.Exclude) > 0 {
+	if !c.prof.cacheable || c.degraded || r.Explain || r.listAll || r.Affinity != nil || r.External != nil || r.Shares != nil ||
+		r.Direct != "" || r.Volumes || r.ReadOnly || r.EgressProxy || r.Pin != "" || r.Unfit != nil || r.IdlePause ||
+		!r.isCreate() || c.evicting || len(r.Scope) > 0 || len(r.FetchScope) > 0 || len(r.Exclude) > 0 {
 		return nil
 	}
 	l := c.ledger
@@ -133,10 +138,12 @@ func (c *cycle) cachedResult(m *shapeCache, k int) *pageResult {
 	m.sum.add(e, len(c.prof.filters), -1)
 	c.evaluate(e, k)
 	m.sum.add(e, len(c.prof.filters), 1)
-	if e.page = p.serial; !fresh {
+	e.page = p.serial
+	if !fresh {
 		e.page = 0
 	}
-	e.version, e.blocked = version, blocked
+	e.version = version
+	e.blocked = blocked
 	return e
 }
 
@@ -175,7 +182,7 @@ func (c *cycle) evaluate(e *pageResult, k int) {
 		}
 		return
 	}
-	best, next, bestLanes, nextLanes := -1.0, -1.0, uint64(0), uint64(0) // no score is below 0 by more than rounding
+	best, next, bestLanes, nextLanes := -1.0, -1.0, uint64(0), uint64(0) // No score is below 0 by more than rounding.
 	for rest := m; rest != 0; rest &= rest - 1 {
 		i := bits.TrailingZeros64(rest) & (lanes - 1)
 		x, bit := total[i], uint64(1)<<i
@@ -186,12 +193,16 @@ func (c *cycle) evaluate(e *pageResult, k int) {
 		case x == best:
 			bestLanes |= bit
 		case x > next:
-			next, nextLanes = x, bit
+			next = x
+			nextLanes = bit
 		default:
 			nextLanes |= bit
 		}
 	}
-	e.best, e.next, e.bestLanes, e.nextLanes = best, next, bestLanes, nextLanes
+	e.best = best
+	e.next = next
+	e.bestLanes = bestLanes
+	e.nextLanes = nextLanes
 }
 
 // mergeBest merges the top hosts of page k into the overall best and second best.

@@ -32,7 +32,7 @@ type Config struct {
 	TopN int `yaml:"priority_select_num"`
 	// BestOf is the sample size of best_of_k.
 	BestOf int `yaml:"best_of"`
-	// Factors holds the weights used by the weighted-average scores.
+	// Factors contains the weights used by the weighted-average scores.
 	Factors map[string]float64 `yaml:"resource_weights"`
 	// ParamFactor scales the bonus of ActiveHosts and the penalty of NegativeHosts.
 	ParamFactor   float64  `yaml:"param_factor"`
@@ -57,7 +57,7 @@ type ScarceLabel struct {
 	Values []string `yaml:"label_values"`
 }
 
-// Limits holds the thresholds of the filters. Zero means no limit unless noted otherwise.
+// Limits contains the thresholds of the filters. Zero means no limit unless noted otherwise.
 type Limits struct {
 	MaxCPUUtil float64 `yaml:"node_max_cpu_util"` // percent
 	// MemReserved is the physical memory to keep free, in bytes. The overrides by instance type are in MiB
@@ -68,13 +68,14 @@ type Limits struct {
 	MaxSandboxes      int64             `yaml:"node_max_mvm_num"` // for hosts that report no limit
 	MaxByType         map[string]int64  `yaml:"node_max_mvm_num_conf"`
 	SandboxShare      float64           `yaml:"mvm_num_reserve_num_percent"` // usable fraction of that limit; 0: all
-	Creates           int64             `yaml:"create_concurrent_limit"`     // lower bound of each host's create limit; 50 applies if both are 0
-	DiskUsage         float64           `yaml:"disk_usage_max_percent"`
-	LoadPerCPU        float64           `yaml:"max_load_per_cpu"`
-	MetricStale       time.Duration     `yaml:"metric_update_timeout"`
-	LocalStale        time.Duration     `yaml:"local_metric_update_timeout"`
-	MetadataStale     time.Duration     `yaml:"metadata_timeout"`
-	Masters           int               `yaml:"masters"` // masters that share the fleet; 0: 1
+	// lower bound of each host's create limit; 50 applies if both are 0
+	Creates       int64         `yaml:"create_concurrent_limit"`
+	DiskUsage     float64       `yaml:"disk_usage_max_percent"`
+	LoadPerCPU    float64       `yaml:"max_load_per_cpu"`
+	MetricStale   time.Duration `yaml:"metric_update_timeout"`
+	LocalStale    time.Duration `yaml:"local_metric_update_timeout"`
+	MetadataStale time.Duration `yaml:"metadata_timeout"`
+	Masters       int           `yaml:"masters"` // masters that share the fleet; 0: 1
 
 	// If at least ObserverHosts hosts, and more than ObserverShare of all, go stale together, the scheduler
 	// assumes that heartbeat delivery has failed and enters degraded mode. For up to ObserverTime it uses
@@ -101,12 +102,18 @@ type Profile struct {
 }
 
 var builtInProfiles = map[string]Profile{
-	"balanced_spread":         {Scores: []Weighted{{"least_allocated", 1}, {"create_pressure", 1}}, Pick: "spread", TopN: 3},
-	"template_locality_first": {Scores: []Weighted{{"template_locality", 5}, {"template_local_pressure", 2}, {"least_allocated", 1}}, Pick: "highest"},
-	"binpack_utilization":     {Scores: []Weighted{{"binpack_score", 3}, {"resource_fit_score", 1}}, Pick: "highest"},
-	"burst_balance":           {Scores: []Weighted{{"create_concurrency_score", 2}, {"least_allocated", 1}}, Pick: "weighted", TopN: 8},
-	"template_reuse":          {Scores: []Weighted{{"template_locality", 3}, {"template_local_pressure", 1}, {"least_allocated", 1}}, Pick: "highest"},
-	"mixed_binpack":           {Scores: []Weighted{{"resource_fit_score", 2}, {"binpack_score", 1}, {"create_pressure", 1}}, Pick: "highest"},
+	"balanced_spread": {Scores: []Weighted{{"least_allocated", 1}, {"create_pressure", 1}}, Pick: "spread", TopN: 3},
+	"template_locality_first": {
+		Scores: []Weighted{{"template_locality", 5}, {"template_local_pressure", 2}, {"least_allocated", 1}}, Pick: "highest",
+	},
+	"binpack_utilization": {Scores: []Weighted{{"binpack_score", 3}, {"resource_fit_score", 1}}, Pick: "highest"},
+	"burst_balance":       {Scores: []Weighted{{"create_concurrency_score", 2}, {"least_allocated", 1}}, Pick: "weighted", TopN: 8},
+	"template_reuse": {
+		Scores: []Weighted{{"template_locality", 3}, {"template_local_pressure", 1}, {"least_allocated", 1}}, Pick: "highest",
+	},
+	"mixed_binpack": {
+		Scores: []Weighted{{"resource_fit_score", 2}, {"binpack_score", 1}, {"create_pressure", 1}}, Pick: "highest",
+	},
 }
 
 // guards are the filters that a profile may omit only by listing them in Dropped.
@@ -115,9 +122,13 @@ var guards = []string{"cpu", "mem", "disk", "slots", "template_locality", "realt
 // DefaultConfig spreads load over the hosts that have the template.
 func DefaultConfig() Config {
 	return Config{
-		Prefilters: []string{"excluded", "breaker", "health", "scope", "instance_type", "driver", "affinity", "topology_spread", "scarce", "mvm_limit"},
-		Filters:    []string{"template_locality", "cpu", "mem", "disk", "slots"},
-		Scores:     []Weighted{{"least_allocated", 1}, {"template_locality", 0.5}, {"create_pressure", 0.5}, {"affinity_score", 1}, {"topology_spread", 1}},
+		Prefilters: []string{
+			"excluded", "breaker", "health", "scope", "instance_type", "driver", "affinity", "topology_spread", "scarce", "mvm_limit",
+		},
+		Filters: []string{"template_locality", "cpu", "mem", "disk", "slots"},
+		Scores: []Weighted{
+			{"least_allocated", 1}, {"template_locality", 0.5}, {"create_pressure", 0.5}, {"affinity_score", 1}, {"topology_spread", 1},
+		},
 		Pick:       "highest",
 		StaleAfter: 10 * time.Second,
 		Scarce:     []ScarceLabel{{Key: "gpu"}},
@@ -134,8 +145,14 @@ func ClusterConfig() Config {
 	c := DefaultConfig()
 	c.Prefilters = append(c.Prefilters, "node_safety", "metric_stale", "local_metric_stale", "metadata_stale")
 	c.Filters = append(c.Filters, "realtime_create_num", "disk_usage")
-	c.Limits.MaxCPUUtil, c.Limits.MemReserved, c.Limits.Creates, c.Limits.DiskUsage, c.Limits.LoadPerCPU = 80, 10240<<20, 100, 80, 1
-	c.Limits.MetricStale, c.Limits.LocalStale, c.Limits.MetadataStale = 300*time.Second, 300*time.Second, 40*time.Second
+	c.Limits.MaxCPUUtil = 80
+	c.Limits.MemReserved = 10240 << 20
+	c.Limits.Creates = 100
+	c.Limits.DiskUsage = 80
+	c.Limits.LoadPerCPU = 1
+	c.Limits.MetricStale = 300 * time.Second
+	c.Limits.LocalStale = 300 * time.Second
+	c.Limits.MetadataStale = 40 * time.Second
 	return c
 }
 
@@ -213,7 +230,7 @@ func New(c Config) (*Scheduler, error) {
 func (s *Scheduler) compileLimits(c Config, f *errorList) {
 	l := &s.limits
 	within := func(key string, x, lo, hi float64) {
-		if !(x >= lo && x <= hi) { // also rejects NaN
+		if !(x >= lo && x <= hi) { // Written this way, the check also rejects NaN.
 			f.errorf("%s %v: must be between %v and %v", key, x, lo, hi)
 		}
 	}
@@ -276,7 +293,9 @@ func compileProfile(at string, p Profile, c Config, f *errorList) *profile {
 		if !ok {
 			f.errorf("%sbase %q is unknown: valid values are %s", at, p.Base, joinKeys(builtInProfiles))
 		}
-		p.Scores, p.Pick, p.TopN = orList(p.Scores, base.Scores), cmp.Or(p.Pick, base.Pick), cmp.Or(p.TopN, base.TopN)
+		p.Scores = orList(p.Scores, base.Scores)
+		p.Pick = cmp.Or(p.Pick, base.Pick)
+		p.TopN = cmp.Or(p.TopN, base.TopN)
 	}
 	if len(p.Filters) > 0 {
 		for _, g := range guards {
@@ -285,11 +304,14 @@ func compileProfile(at string, p Profile, c Config, f *errorList) *profile {
 			}
 		}
 	}
-	p.Filters, p.Scores, p.Pick, p.TopN = orList(p.Filters, c.Filters), orList(p.Scores, c.Scores), cmp.Or(p.Pick, c.Pick), cmp.Or(p.TopN, c.TopN)
+	p.Filters = orList(p.Filters, c.Filters)
+	p.Scores = orList(p.Scores, c.Scores)
+	p.Pick = cmp.Or(p.Pick, c.Pick)
+	p.TopN = cmp.Or(p.TopN, c.TopN)
 	out := &profile{name: p.Name, labels: p.Labels, topN: p.TopN, bestOf: cmp.Or(c.BestOf, 2), relax: c.Relax}
 	if p.InstanceType != "" {
 		var err error
-		if _, err = regexp.Compile(p.InstanceType); err == nil { // compile it alone first, so that it cannot close the group below
+		if _, err = regexp.Compile(p.InstanceType); err == nil { // Compile it alone first, so that it cannot close the group below.
 			out.instanceType, err = regexp.Compile("^(?:" + p.InstanceType + ")$")
 		}
 		if err != nil {
@@ -304,9 +326,12 @@ func compileProfile(at string, p Profile, c Config, f *errorList) *profile {
 	}
 	maps.Copy(weights, p.Factors)
 	out.compileFactors(at, weights, c.ParamFactor, f)
-	out.active, out.negative = asSet(c.ActiveHosts), asSet(c.NegativeHosts)
+	out.active = asSet(c.ActiveHosts)
+	out.negative = asSet(c.NegativeHosts)
 	out.compilePick(at, p.Pick, f)
-	out.cacheable = !out.needsList && !slices.ContainsFunc(out.names, func(name string) bool { return !slices.Contains(cacheableScores, name) })
+	out.cacheable = !out.needsList && !slices.ContainsFunc(out.names, func(name string) bool {
+		return !slices.Contains(cacheableScores, name)
+	})
 	if len(out.filters) > maxFilters {
 		f.errorf("%senable_filters: %d filters: the limit is %d", at, len(out.filters), maxFilters)
 	}
@@ -372,22 +397,30 @@ func (p *profile) compileScores(at string, list []Weighted, external float64, f 
 		if !(w.Weight > 0 && w.Weight <= 1e6) {
 			f.errorf("%senable_scorers[%d]: score %q has weight %v: must be greater than 0 and at most 1000000", at, i, w.Name, w.Weight)
 		}
-		p.scores, p.inapplicable, p.weights, p.names = append(p.scores, sc), append(p.inapplicable, inapplicable[w.Name]), append(p.weights, w.Weight), append(p.names, w.Name)
-		if sum += w.Weight; w.Name == externalScore {
+		p.scores = append(p.scores, sc)
+		p.inapplicable = append(p.inapplicable, inapplicable[w.Name])
+		p.weights = append(p.weights, w.Weight)
+		p.names = append(p.names, w.Name)
+		sum += w.Weight
+		if w.Name == externalScore {
 			externalWeight = w.Weight
 		}
 	}
 	switch {
 	case external == 0:
 	case externalWeight == 0:
-		w := 1.0 // the full weight if there is no other score
+		w := 1.0 // It has the full weight if there is no other score.
 		if sum > 0 {
 			w = sum * external / (1 - external)
 		}
-		p.scores, p.inapplicable, p.weights, p.names = append(p.scores, scores[externalScore]), append(p.inapplicable, inapplicable[externalScore]), append(p.weights, w), append(p.names, externalScore)
+		p.scores = append(p.scores, scores[externalScore])
+		p.inapplicable = append(p.inapplicable, inapplicable[externalScore])
+		p.weights = append(p.weights, w)
+		p.names = append(p.names, externalScore)
 		sum += w
 	case externalWeight > sum*external*(1+1e-9):
-		f.errorf("%senable_scorers: %s has %.1f percent of the total weight, but external.max_influence allows %.1f", at, externalScore, 100*externalWeight/sum, 100*external)
+		f.errorf("%senable_scorers: %s has %.1f percent of the total weight, but external.max_influence allows %.1f",
+			at, externalScore, 100*externalWeight/sum, 100*external)
 	}
 	for i := range p.weights {
 		p.weights[i] /= sum

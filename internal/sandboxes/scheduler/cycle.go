@@ -33,15 +33,15 @@ type cycle struct {
 	allFresh bool     // no timestamp in the view is older than its cutoff
 
 	// Sets of lanes. A set has length 0 if it is unused.
-	scope, excluded, blocked      bitset
-	pinned                        bitset // valid only if the request has a Pin
-	direct                        [1]host.ID
-	selected                      bitset // hosts that match an affinity term
-	scarce                        bitset // hosts with a scarce label that the request does not select
-	preferred                     []bitset
-	spreads                       []spreadCounts
-	holders, instanceType, driver *set
-	pressure                      []int32 // creates of this template, by lane
+	scope, excluded, blocked           bitset
+	pinned                             bitset // valid only if the request has a Pin
+	direct                             [1]host.ID
+	selected                           bitset // hosts that match an affinity term
+	scarce                             bitset // hosts with a scarce label that the request does not select
+	preferred                          []bitset
+	spreads                            []spreadCounts
+	withArtifact, instanceType, driver *set
+	pressure                           []int32 // creates of this template, by lane
 
 	running     []int // indexes of the filters that run
 	ranking     []int // indexes of the scores that run
@@ -79,13 +79,18 @@ func (w bitset) fill(n int, x uint64) bitset {
 
 // begin prepares c for r.
 func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Time) error {
-	c.s, c.view, c.ledger, c.req, c.now, c.seed = s, v, l, r, now.UnixNano(), mix(r.Seed+0x9e3779b97f4a7c15)
+	c.s = s
+	c.view = v
+	c.ledger = l
+	c.req = r
+	c.now = now.UnixNano()
+	c.seed = mix(r.Seed + 0x9e3779b97f4a7c15)
 	c.prof = s.profileOf(r)
 	c.evicting = false
 	for d, n := range amounts(r.Resources) {
-		c.requested[d] = min(n, maxAmount+1) // more than any host has
+		c.requested[d] = min(n, maxAmount+1) // The limit is more than any host has.
 	}
-	c.holders, _ = v.tags.get(tag{kind: tagArtifact, value: string(r.Artifact)})
+	c.withArtifact, _ = v.tags.get(tag{kind: tagArtifact, value: string(r.Artifact)})
 	c.instanceType, _ = v.tags.get(tag{kind: tagType, value: r.InstanceType})
 	c.driver = nil
 	switch {
@@ -111,7 +116,9 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 	c.blocked = r.Breakers.blocked(v, now)
 	c.setCutoffs()
 	if r.Affinity == nil {
-		c.selected, c.preferred, c.spreads = c.selected[:0], c.preferred[:0], c.spreads[:0]
+		c.selected = c.selected[:0]
+		c.preferred = c.preferred[:0]
+		c.spreads = c.spreads[:0]
 		c.prepareScarce(nil)
 	} else if err := c.prepareAffinity(r.Affinity); err != nil {
 		return err
@@ -124,7 +131,16 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 
 // end drops references so that they can be garbage collected.
 func (c *cycle) end() {
-	c.view, c.ledger, c.req, c.p, c.h, c.holders, c.instanceType, c.driver, c.blocked, c.explanation = nil, nil, nil, nil, nil, nil, nil, nil, nil, nil
+	c.view = nil
+	c.ledger = nil
+	c.req = nil
+	c.p = nil
+	c.h = nil
+	c.withArtifact = nil
+	c.instanceType = nil
+	c.driver = nil
+	c.blocked = nil
+	c.explanation = nil
 }
 
 func (s *Scheduler) profileOf(r *Request) *profile {
@@ -169,7 +185,8 @@ func (c *cycle) runs(f *filter, relaxed []string) bool {
 
 // selectScores lists the scores that apply to the request. The others add a constant to c.base.
 func (c *cycle) selectScores() {
-	c.ranking, c.base = c.ranking[:0], 0
+	c.ranking = c.ranking[:0]
+	c.base = 0
 	for n, skip := range c.prof.inapplicable {
 		if skip != nil && skip(c) {
 			c.base += float64(100 * c.prof.weights[n])
@@ -342,7 +359,7 @@ func (c *cycle) prepareScarce(terms []Term) {
 	}
 }
 
-// spreadCounts holds the peers per domain of one Spread.
+// spreadCounts contains the peers per domain of one Spread.
 type spreadCounts struct {
 	key     *set
 	domains []*set
@@ -365,21 +382,23 @@ func (c *cycle) prepareSpreads(a *Affinity) error {
 		c.setPage(k)
 		m := c.p.live
 		for f := range c.prof.filters[:c.prof.numPrefilters] {
-			m = c.prof.filters[f].pass(c, m) // c.spreads is still empty, so topology_spread passes every host
+			m = c.prof.filters[f].pass(c, m) // c.spreads is still empty, so topology_spread passes every host.
 		}
 		c.scratch[k] = m
 	}
 	for _, sp := range a.Spread {
 		d, _ := c.view.domains.get(sp.Key)
 		if d != nil && d.overflow {
-			return fault.New(fault.InvalidInput, "place sandbox %s: label %.80q has more than %d values: spread over a different label", c.req.Sandbox, sp.Key, maxDomains)
+			return fault.New(fault.InvalidInput, "place sandbox %s: label %.80q has more than %d values: spread over a different label",
+				c.req.Sandbox, sp.Key, maxDomains)
 		}
 		counts := spreadCounts{maxSkew: sp.MaxSkew, hard: sp.Hard, least: -1}
 		counts.key, _ = c.view.tags.get(tag{kind: tagKey, key: sp.Key})
 		if d != nil {
 			for _, value := range d.values {
 				s, _ := c.view.tags.get(tag{tagLabel, sp.Key, value})
-				counts.domains, counts.count = append(counts.domains, s), append(counts.count, 0)
+				counts.domains = append(counts.domains, s)
+				counts.count = append(counts.count, 0)
 			}
 		}
 		for id, n := range sp.Peers {
@@ -412,7 +431,8 @@ func (c *cycle) prepareSpreads(a *Affinity) error {
 // together, it enters degraded mode and moves the cutoff back to include those hosts.
 func (c *cycle) setCutoffs() {
 	l := &c.s.limits
-	c.degraded, c.allFresh = false, true
+	c.degraded = false
+	c.allFresh = true
 	for i, limit := range [4]time.Duration{c.s.stale, l.MetricStale, l.LocalStale, l.MetadataStale} {
 		if limit == 0 {
 			c.cutoff[i] = math.MinInt64

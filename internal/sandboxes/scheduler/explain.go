@@ -97,7 +97,8 @@ func (c *cycle) parts(n int32) []Part {
 			parts = append(parts, part)
 			continue
 		}
-		shared := Part{PartSharedImage, sharedImage(c, int(n%lanes)), part.Weight * sharedImageWeight} // explained apart
+		// This part is shown separately.
+		shared := Part{PartSharedImage, sharedImage(c, int(n%lanes)), part.Weight * sharedImageWeight}
 		part.Score -= float64(shared.Score * sharedImageWeight)
 		parts = append(parts, part, shared)
 	}
@@ -119,7 +120,8 @@ func (c *cycle) placementError(d *Decision) error {
 	}
 	if c.req.Pause && c.driver == nil && c.view.Len() > 0 {
 		if offering, _ := c.view.tags.get(tag{kind: tagDriver, value: c.req.Driver}); offering != nil || c.req.Driver == "" {
-			return fault.New(fault.Unsupported, "place sandbox %s: no host can pause with %s, which on_timeout pause and saved state need: %s",
+			return fault.New(fault.Unsupported,
+				"place sandbox %s: no host can pause with %s, which on_timeout pause and saved state need: %s",
 				c.req.Sandbox, driverName(c.req.Driver), host.UpgradeAdvice)
 		}
 	}
@@ -130,7 +132,8 @@ func (c *cycle) placementError(d *Decision) error {
 	for _, o := range d.DropCounts {
 		if subcause := filters[o.Plugin].subcause; subcause != nil {
 			if n := c.droppedFor(o.Plugin, subcause); n > 0 {
-				parts, o.Hosts = append(parts, fmt.Sprintf("%s %d", subcause.name, n)), o.Hosts-n
+				parts = append(parts, fmt.Sprintf("%s %d", subcause.name, n))
+				o.Hosts -= n
 			}
 		}
 		if o.Hosts > 0 {
@@ -196,7 +199,7 @@ func (c *cycle) nearest() *Nearest {
 	for k, p := range c.view.pages {
 		c.setPage(k)
 		m := p.live
-		for _, n := range c.running { // excludes relaxed filters
+		for _, n := range c.running { // This list excludes the filters that were relaxed.
 			f := &c.prof.filters[n]
 			if _, ok := resourceFilters[f.name]; !ok {
 				m = f.pass(c, m)
@@ -207,15 +210,20 @@ func (c *cycle) nearest() *Nearest {
 			var short [dims]int64
 			var sum float64
 			for d := range dims {
-				if short[d] = max(0, c.requested[d]-c.available(d, i)); short[d] > 0 {
+				short[d] = max(0, c.requested[d]-c.available(d, i))
+				if short[d] > 0 {
 					sum += float64(short[d]) / float64(max(1, p.allocatable[d][i]))
 				}
 			}
 			if sum == 0 || best != nil && (sum > least || sum == least && p.hosts[i].ID > best.Host) {
-				continue // a host without a shortfall failed for another reason, such as CPU load
+				continue // A host without a shortfall failed for another reason, such as CPU load.
 			}
 			least = sum
-			best = &Nearest{p.hosts[i].ID, host.Resources{MilliCPU: short[dimCPU], MemBytes: short[dimMem], DiskBytes: short[dimDisk], Slots: short[dimSlots]}}
+			best = &Nearest{
+				p.hosts[i].ID, host.Resources{
+					MilliCPU: short[dimCPU], MemBytes: short[dimMem], DiskBytes: short[dimDisk], Slots: short[dimSlots],
+				},
+			}
 		}
 	}
 	return best

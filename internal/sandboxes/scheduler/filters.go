@@ -128,7 +128,8 @@ var filters = map[string]filter{
 		return fmt.Sprintf("has %d sandboxes, the limit is %d", c.p.sandboxes[i]+c.h.open[i], c.sandboxLimit(i))
 	}},
 	"node_safety": {pass: safe, why: func(c *cycle, i int) string {
-		return fmt.Sprintf("load %.1f on %.1f CPUs, disks %.0f%%, %.0f%% and %.0f%% full", c.p.load[i], c.p.cpus[i], c.p.disk[0][i], c.p.disk[1][i], c.p.disk[2][i])
+		return fmt.Sprintf("load %.1f on %.1f CPUs, disks %.0f%%, %.0f%% and %.0f%% full",
+			c.p.load[i], c.p.cpus[i], c.p.disk[0][i], c.p.disk[1][i], c.p.disk[2][i])
 	}},
 	"metric_stale":       staleFilter(1, "metrics", func(l *Limits) time.Duration { return l.MetricStale }),
 	"local_metric_stale": staleFilter(2, "master-side metrics", func(l *Limits) time.Duration { return l.LocalStale }),
@@ -139,7 +140,7 @@ var filters = map[string]filter{
 			if c.req.Artifact == "" {
 				return m
 			}
-			return m&c.holders.word(c.k) | fetchers(c, m)
+			return m&c.withArtifact.word(c.k) | fetchers(c, m)
 		},
 		why: func(c *cycle, _ int) string {
 			if c.req.OnDemand {
@@ -158,7 +159,8 @@ var filters = map[string]filter{
 		return fmt.Sprintf("disks are %.0f%%, %.0f%% and %.0f%% full", c.p.disk[0][i], c.p.disk[1][i], c.p.disk[2][i])
 	}},
 	"realtime_create_num": {capacity: true, soft: true, pass: createsBelow, why: func(c *cycle, i int) string {
-		return fmt.Sprintf("%d creates in progress on the host, %d from this master, the limit is %d", c.p.creating[i], c.h.creating[i], c.createLimit(i))
+		return fmt.Sprintf("%d creates in progress on the host, %d from this master, the limit is %d",
+			c.p.creating[i], c.h.creating[i], c.createLimit(i))
 	}},
 }
 
@@ -254,7 +256,8 @@ func (c *cycle) sandboxLimit(i int) int64 {
 	l := &c.s.limits
 	n := c.p.sandboxLimit[i]
 	if n == 0 {
-		if n = l.MaxSandboxes; len(l.MaxByType) > 0 {
+		n = l.MaxSandboxes
+		if len(l.MaxByType) > 0 {
 			if own, ok := l.MaxByType[c.p.hosts[i].InstanceType]; ok {
 				n = own
 			}
@@ -268,7 +271,7 @@ func (c *cycle) sandboxLimit(i int) int64 {
 
 func underLimit(c *cycle, m uint64) uint64 {
 	if c.req.WakeBytes > 0 {
-		return m // a paused sandbox does not count
+		return m // A paused sandbox does not count.
 	}
 	if l := &c.s.limits; l.SandboxShare == 1 && len(l.MaxByType) == 0 {
 		if n := c.p.maxSandboxes + c.h.maxOpen; n < c.p.minSandboxLimit && (n < l.MaxSandboxes || l.MaxSandboxes == 0) {
@@ -336,7 +339,7 @@ func (c *cycle) fits(dim int, m uint64) uint64 {
 		}
 		return m
 	}
-	var short uint64 // branch-free, because the outcomes are unpredictable
+	var short uint64 // The loop has no branches, because their outcomes would be unpredictable.
 	for i := range lanes {
 		short |= uint64(free[i]-reserved[i]-requested) >> 63 << i
 	}
@@ -363,9 +366,11 @@ func (c *cycle) available(dim, i int) int64 {
 func (r *Request) claim() room.Claim {
 	c := room.Claim{Kind: room.Create, Bytes: r.Resources.DiskBytes}
 	if r.Wake {
-		c.Kind, c.Own = room.Resume, clampAmount(r.SavedOnHost)
+		c.Kind = room.Resume
+		c.Own = clampAmount(r.SavedOnHost)
 	} else if r.WakeBytes > 0 {
-		c.Kind, c.Disk = room.Install, clampAmount(r.WakeBytes)
+		c.Kind = room.Install
+		c.Disk = clampAmount(r.WakeBytes)
 	}
 	return c
 }
@@ -379,7 +384,7 @@ func resourceFilter(dim int, name, unit string) filter {
 		direct:   true,
 		pass: func(c *cycle, m uint64) uint64 {
 			if c.requested[dim] == 0 && c.req.Direct != "" {
-				return m // a wake-up that has kept its disk needs none, even if its host has less than it has promised
+				return m // A wake-up that has kept its disk needs none, even if its host has less than it has promised.
 			}
 			return c.fits(dim, m)
 		},
@@ -428,7 +433,7 @@ func memFilter() filter {
 		if len(c.s.reserved) > 0 {
 			return filterLanes(m, func(i int) bool { return c.p.mem[i] == maxAmount || requested+c.reserved(i) <= c.p.mem[i] })
 		}
-		for rest := m; rest != 0; rest &= rest - 1 { // the common case of c.reserved, inlined
+		for rest := m; rest != 0; rest &= rest - 1 { // This is the common case of c.reserved, inlined.
 			i := bits.TrailingZeros64(rest) & (lanes - 1)
 			n := headroom
 			if n >= all[i] {
@@ -442,7 +447,8 @@ func memFilter() filter {
 	}
 	f.why = func(c *cycle, i int) string {
 		if c.requested[dimMem] <= c.available(dimMem, i) {
-			return fmt.Sprintf("memory: %d bytes unused, %d requested and %d reserved", max(0, c.p.mem[i]), c.requested[dimMem], c.reserved(i))
+			return fmt.Sprintf("memory: %d bytes unused, %d requested and %d reserved",
+				max(0, c.p.mem[i]), c.requested[dimMem], c.reserved(i))
 		}
 		return why(c, i)
 	}
@@ -454,7 +460,8 @@ func (c *cycle) reserved(i int) int64 {
 	n, all := c.s.limits.MemReserved, c.p.allocatable[dimMem][i]
 	if len(c.s.reserved) > 0 {
 		if own, ok := c.s.reserved[c.p.hosts[i].InstanceType]; ok {
-			if n = own.bytes; own.share > 0 {
+			n = own.bytes
+			if own.share > 0 {
 				n = int64(float64(all) * own.share)
 			}
 		}
@@ -497,7 +504,8 @@ func whyScarce(c *cycle, i int) string {
 		label := &c.s.scarce[n]
 		value, own := c.p.hosts[i].Labels[label.Key]
 		required := c.req.Affinity != nil && slices.ContainsFunc(c.req.Affinity.Terms, label.requiredBy)
-		if key, _ := c.view.tags.get(tag{kind: tagKey, key: label.Key}); !required && key.word(c.k)>>i&1 == 1 && (!own || label.matches(value)) {
+		if key, _ := c.view.tags.get(tag{kind: tagKey, key: label.Key}); !required &&
+			key.word(c.k)>>i&1 == 1 && (!own || label.matches(value)) {
 			keys = append(keys, label.Key)
 		}
 	}

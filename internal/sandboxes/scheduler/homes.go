@@ -67,8 +67,10 @@ func Emptied(h host.Record, now time.Time) host.Record {
 // Homes says where a sandbox could resume after it has left its host. It applies the same filters as the placement of
 // that resume, so r must have the sandbox's real size. It ignores what passes by itself, such as a host's load.
 func (s *Scheduler) Homes(fleet *EmptyFleet, r Request) Home {
-	r.Wake, r.Breakdown = true, false
-	r.Breakers, r.Exclude = nil, nil
+	r.Wake = true
+	r.Breakdown = false
+	r.Breakers = nil
+	r.Exclude = nil
 
 	in := fleet.available
 	if suitable, err := s.Best(in.view, in.ledger, r, in.view.Len(), in.view.BuiltAt()); err == nil {

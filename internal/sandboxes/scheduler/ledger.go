@@ -10,7 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// Reservation holds a host's resources from a decision until the host's report includes the sandbox, the
+// Reservation sets a host's resources aside from a decision until the host's report includes the sandbox, the
 // attempt fails, or the reservation expires. Metrics call it a charge.
 type Reservation struct {
 	Sandbox   sandbox.ID
@@ -67,7 +67,7 @@ type pressureKey struct {
 	host     host.ID
 }
 
-// pageTotals holds the reservations on the hosts of a page.
+// pageTotals contains the reservations on the hosts of a page.
 type pageTotals struct {
 	amount                   [dims][lanes]int64
 	peak                     [dims]int64 // upper bound of amount
@@ -82,7 +82,10 @@ var noReservations pageTotals
 
 // NewLedger returns an empty ledger.
 func NewLedger() *Ledger {
-	return &Ledger{open: map[sandbox.ID]entry{}, byHost: map[host.ID]hostTotals{}, pressure: map[pressureKey]int64{}, cache: make(map[shape]*shapeCache, maxShapes), seenOnce: make(map[shape]bool, maxSeenOnce)}
+	return &Ledger{
+		open: map[sandbox.ID]entry{}, byHost: map[host.ID]hostTotals{}, pressure: map[pressureKey]int64{},
+		cache: make(map[shape]*shapeCache, maxShapes), seenOnce: make(map[shape]bool, maxSeenOnce),
+	}
 }
 
 // Reserve adds r, replacing any reservation for the same sandbox.
@@ -134,7 +137,8 @@ func (l *Ledger) ConfirmAt(id sandbox.ID, now time.Time, revision int64) {
 	if !ok || !e.confirmedAt.IsZero() {
 		return
 	}
-	e.confirmedAt, e.revision = now, revision
+	e.confirmedAt = now
+	e.revision = revision
 	l.open[id] = e
 	l.add(e, hostTotals{creating: -1})
 }
@@ -143,7 +147,8 @@ func (l *Ledger) ConfirmAt(id sandbox.ID, now time.Time, revision int64) {
 func (l *Ledger) add(e entry, t hostTotals) {
 	sum := l.byHost[e.host]
 	sum.resources = sum.resources.Add(t.resources)
-	sum.open, sum.creating = sum.open+t.open, sum.creating+t.creating
+	sum.open += t.open
+	sum.creating += t.creating
 	if sum == (hostTotals{}) {
 		delete(l.byHost, e.host)
 	} else {
@@ -181,8 +186,10 @@ func (l *Ledger) setLane(n int32, t hostTotals) {
 		h.amount[d][i] = amount
 		h.peak[d] = max(h.peak[d], amount)
 	}
-	h.open[i], h.creating[i] = t.open, t.creating
-	h.openLanes, h.creatingLanes = h.openLanes&^bit, h.creatingLanes&^bit
+	h.open[i] = t.open
+	h.creating[i] = t.creating
+	h.openLanes = h.openLanes &^ bit
+	h.creatingLanes = h.creatingLanes &^ bit
 	if t.open > 0 {
 		h.openLanes |= bit
 	}
@@ -191,7 +198,8 @@ func (l *Ledger) setLane(n int32, t hostTotals) {
 	}
 	h.maxOpen = max(h.maxOpen, t.open)
 	if h.openLanes == 0 {
-		h.peak, h.maxOpen = [dims]int64{}, 0
+		h.peak = [dims]int64{}
+		h.maxOpen = 0
 	}
 }
 

@@ -69,9 +69,12 @@ func clampAmount(n int64) int64 { return min(maxAmount, max(0, n)) }
 // offerOf returns what h reports about its disk, within limits that keep sums from overflowing.
 func offerOf(h *host.Record) room.Offer {
 	o := room.OfferOf(h)
-	o.Allocatable, o.Allocated = clampAmount(o.Allocatable), clampAmount(o.Allocated)
+	o.Allocatable = clampAmount(o.Allocatable)
+	o.Allocated = clampAmount(o.Allocated)
 	s := &o.Sleepers
-	s.WakeRoom, s.Bytes, s.Margin = clampAmount(s.WakeRoom), clampAmount(s.Bytes), clampAmount(s.Margin)
+	s.WakeRoom = clampAmount(s.WakeRoom)
+	s.Bytes = clampAmount(s.Bytes)
+	s.Margin = clampAmount(s.Margin)
 	return o
 }
 
@@ -86,9 +89,11 @@ func percent(x float64) float64 {
 // put fills lane i from h.
 func (p *page) put(i int, h *host.Record) {
 	bit := uint64(1) << i
-	p.hosts[i], p.hash[i] = h, idHash(h.ID)
+	p.hosts[i] = h
+	p.hash[i] = idHash(h.ID)
 	p.live |= bit
-	p.ready, p.cordoned = p.ready&^bit, p.cordoned&^bit
+	p.ready = p.ready &^ bit
+	p.cordoned = p.cordoned &^ bit
 	if h.Ready {
 		p.ready |= bit
 	}
@@ -102,14 +107,16 @@ func (p *page) put(i int, h *host.Record) {
 	allocatable, used := amounts(h.Allocatable), amounts(h.Allocated)
 	for d := range dims {
 		all := clampAmount(allocatable[d])
-		p.allocatable[d][i], p.free[d][i], p.reciprocal[d][i] = all, all-clampAmount(used[d]), 0
+		p.allocatable[d][i] = all
+		p.free[d][i] = all - clampAmount(used[d])
+		p.reciprocal[d][i] = 0
 		if all > 0 {
 			p.reciprocal[d][i] = 1 / float64(all)
 		}
 	}
 	p.free[dimDisk][i] = offerOf(h).Left(room.Claim{Kind: room.Create})
 	p.mem[i] = maxAmount
-	if h.Capacity.MemBytes > 0 && h.Usage.MemUsedBytes > 0 { // otherwise it was not measured
+	if h.Capacity.MemBytes > 0 && h.Usage.MemUsedBytes > 0 { // Otherwise it was not measured.
 		p.mem[i] = clampAmount(h.Capacity.MemBytes) - clampAmount(h.Usage.MemUsedBytes)
 	}
 	p.cpus[i] = float64(clampAmount(h.Capacity.MilliCPU)) / 1000
@@ -118,14 +125,21 @@ func (p *page) put(i int, h *host.Record) {
 	if math.IsNaN(h.Usage.CPULoad) {
 		p.load[i] = 1e9
 	}
-	p.disk[0][i], p.disk[1][i], p.disk[2][i] = percent(h.Usage.DataDisk), percent(h.Usage.StorageDisk), percent(h.Usage.SysDisk)
-	p.creating[i], p.createLimit[i] = clampAmount(h.Usage.Creating), clampAmount(h.Usage.CreateLimit)
-	p.sandboxes[i], p.sandboxLimit[i] = clampAmount(int64(h.Sandboxes)), clampAmount(h.Usage.MaxSandboxes)
+	p.disk[0][i] = percent(h.Usage.DataDisk)
+	p.disk[1][i] = percent(h.Usage.StorageDisk)
+	p.disk[2][i] = percent(h.Usage.SysDisk)
+	p.creating[i] = clampAmount(h.Usage.Creating)
+	p.createLimit[i] = clampAmount(h.Usage.CreateLimit)
+	p.sandboxes[i] = clampAmount(int64(h.Sandboxes))
+	p.sandboxLimit[i] = clampAmount(h.Usage.MaxSandboxes)
 }
 
 func (p *page) remove(i int) {
 	bit := uint64(1) << i
-	p.live, p.ready, p.cordoned, p.hosts[i] = p.live&^bit, p.ready&^bit, p.cordoned&^bit, nil
+	p.live = p.live &^ bit
+	p.ready = p.ready &^ bit
+	p.cordoned = p.cordoned &^ bit
+	p.hosts[i] = nil
 }
 
 // seal computes the page's aggregates.
@@ -134,23 +148,34 @@ func (p *page) seal() {
 		p.oldest[k] = math.MaxInt64
 	}
 	for d := range dims {
-		p.minFree[d], p.maxFree[d] = math.MaxInt64, math.MinInt64
+		p.minFree[d] = math.MaxInt64
+		p.maxFree[d] = math.MinInt64
 	}
-	p.maxDisk, p.maxUtil, p.minMem = 0, 0, maxAmount
-	p.maxSandboxes, p.minSandboxLimit, p.maxCreating = 0, math.MaxInt64, 0
-	p.maxLoad, p.minCPUs = 0, math.MaxFloat64
+	p.maxDisk = 0
+	p.maxUtil = 0
+	p.minMem = maxAmount
+	p.maxSandboxes = 0
+	p.minSandboxLimit = math.MaxInt64
+	p.maxCreating = 0
+	p.maxLoad = 0
+	p.minCPUs = math.MaxFloat64
 	for m := p.live; m != 0; m &= m - 1 {
 		i := bits.TrailingZeros64(m)
-		p.oldest = [4]int64{min(p.oldest[0], p.heartbeat[i]), min(p.oldest[1], p.metric[i]), min(p.oldest[2], p.local[i]), min(p.oldest[3], p.meta[i])}
+		p.oldest = [4]int64{
+			min(p.oldest[0], p.heartbeat[i]), min(p.oldest[1], p.metric[i]), min(p.oldest[2], p.local[i]), min(p.oldest[3], p.meta[i]),
+		}
 		for d := range dims {
-			p.minFree[d], p.maxFree[d] = min(p.minFree[d], p.free[d][i]), max(p.maxFree[d], p.free[d][i])
+			p.minFree[d] = min(p.minFree[d], p.free[d][i])
+			p.maxFree[d] = max(p.maxFree[d], p.free[d][i])
 		}
 		p.maxDisk = max(p.maxDisk, p.disk[0][i], p.disk[1][i], p.disk[2][i])
-		p.maxSandboxes, p.maxCreating = max(p.maxSandboxes, p.sandboxes[i]), max(p.maxCreating, p.creating[i])
+		p.maxSandboxes = max(p.maxSandboxes, p.sandboxes[i])
+		p.maxCreating = max(p.maxCreating, p.creating[i])
 		if p.sandboxLimit[i] > 0 {
 			p.minSandboxLimit = min(p.minSandboxLimit, p.sandboxLimit[i])
 		}
-		p.maxLoad, p.minCPUs = max(p.maxLoad, p.load[i]), min(p.minCPUs, p.cpus[i])
+		p.maxLoad = max(p.maxLoad, p.load[i])
+		p.minCPUs = min(p.minCPUs, p.cpus[i])
 		p.minMem = min(p.minMem, p.mem[i])
 		p.maxUtil = max(p.maxUtil, p.cpuUtil[i])
 	}

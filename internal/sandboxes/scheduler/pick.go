@@ -6,7 +6,7 @@ import (
 	"sort"
 )
 
-// strategy selects one of the feasible hosts. choose returns an index in list, which holds either the
+// strategy selects one of the feasible hosts. choose returns an index in list, which contains either the
 // profile's top N hosts, best first, or all hosts, unranked. If choose is nil, the best host wins.
 type strategy struct {
 	choose func(c *cycle, list []ranked) int
@@ -31,7 +31,7 @@ func weighted(c *cycle, list []ranked) int {
 	for _, r := range list {
 		sum += pickWeight(r)
 	}
-	at := c.random(0) % sum // sum is far below 2^64, so the modulo bias is negligible
+	at := c.random(0) % sum // Sum is far below 2^64, so the modulo bias is negligible.
 	for i, r := range list {
 		n := pickWeight(r)
 		if at < n {
@@ -89,7 +89,8 @@ func (c *cycle) choose(d *Decision) (best, second ranked) {
 	} else {
 		c.shortlist = append(c.shortlist[:0], c.list...)
 	}
-	best, second = c.shortlist[0], ranked{lane: -1}
+	best = c.shortlist[0]
+	second = ranked{lane: -1}
 	if c.prof.pick.choose != nil {
 		best = c.shortlist[c.prof.pick.choose(c, c.shortlist)]
 	}

@@ -37,7 +37,8 @@ func (w *writer[K, V]) at(k K) map[K]V {
 	s := maphash.Comparable(shardSeed, k) % shards
 	if w.copied&(1<<s) == 0 {
 		w.copied |= 1 << s
-		if w.shard[s] = maps.Clone(w.shard[s]); w.shard[s] == nil {
+		w.shard[s] = maps.Clone(w.shard[s])
+		if w.shard[s] == nil {
 			w.shard[s] = map[K]V{}
 		}
 	}

@@ -146,7 +146,8 @@ func (q *Queue) Reconfigure(to *Queue) {
 			for i := range f.entries {
 				f.entries[i].start = from + scale*(f.entries[i].start-from)
 			}
-			f.last, f.weight = from+scale*(f.last-from), w
+			f.last = from + scale*(f.last-from)
+			f.weight = w
 		}
 	}
 }
@@ -189,7 +190,7 @@ func (q *Queue) Push(t QueueEntry, now time.Time) error {
 	}
 	f := l.flows[t.Tenant]
 	if f == nil {
-		if len(l.flows) >= maxFlows { // callers can choose arbitrary tenant names
+		if len(l.flows) >= maxFlows { // Callers can choose arbitrary tenant names.
 			maps.DeleteFunc(l.flows, func(_ string, f *flow) bool { return len(f.entries) == 0 })
 		}
 		f = &flow{queue: l, tenant: t.Tenant, weight: cmp.Or(q.conf.Weights[t.Tenant], 1), last: l.clock}
@@ -201,16 +202,20 @@ func (q *Queue) Push(t QueueEntry, now time.Time) error {
 	case q.n >= q.conf.Total:
 		return Busy(wait, ShedTotal, "%d creates are already queued", q.n)
 	case !t.Deadline.IsZero() && t.Deadline.Sub(now) < wait+q.conf.Service:
-		return Busy(wait+q.conf.Service-t.Deadline.Sub(now), ShedLate, "the expected queue wait is %s, but the request times out in %s", wait.Round(time.Millisecond), t.Deadline.Sub(now).Round(time.Millisecond))
+		return Busy(wait+q.conf.Service-t.Deadline.Sub(now), ShedLate, "the expected queue wait is %s, but the request times out in %s",
+			wait.Round(time.Millisecond), t.Deadline.Sub(now).Round(time.Millisecond))
 	}
 	if l.n == 0 {
 		// Restart the measurement, so that neither idle time nor an earlier slowdown causes rejections.
-		l.since, l.count, l.rate = now, 0, 0
+		l.since = now
+		l.count = 0
+		l.rate = 0
 	}
 	start := max(l.clock, f.last)
 	f.last = start + t.Cost/f.weight
 	f.entries = append(f.entries, queued{t, start, q.seq})
-	l.flows[t.Tenant], q.byID[t.ID] = f, f
+	l.flows[t.Tenant] = f
+	q.byID[t.ID] = f
 	q.seq++
 	q.n++
 	l.n++
@@ -220,11 +225,11 @@ func (q *Queue) Push(t QueueEntry, now time.Time) error {
 // estimate returns the expected wait of a new entry of f.
 func (l *typeQueue) estimate(f *flow, cost float64) time.Duration {
 	if l.rate <= 0 {
-		return 0 // not measured yet
+		return 0 // Nothing has been measured yet.
 	}
 	// The work of each other tenant that comes first is limited by its weight and its backlog.
 	span := max(0, f.last-l.clock) + cost/f.weight
-	var ahead int64 // in millionths, so that the sum does not depend on map order
+	var ahead int64 // It counts in millionths, so that the sum does not depend on the map's order.
 	for _, o := range l.flows {
 		if o != f {
 			ahead += int64(1e6 * min(float64(len(o.entries)), span*o.weight))
@@ -278,7 +283,9 @@ func (l *typeQueue) served(now time.Time, slots int) {
 		if l.rate > 0 {
 			rate = 0.7*l.rate + 0.3*rate
 		}
-		l.rate, l.since, l.count = rate, now, 0
+		l.rate = rate
+		l.since = now
+		l.count = 0
 	}
 }
 

@@ -45,7 +45,10 @@ type RetryConfig struct {
 
 // DefaultRetryConfig returns the default retry classes. Each has a bounded number of attempts.
 func DefaultRetryConfig() RetryConfig {
-	return RetryConfig{MaxRetries: 5, LoopMaxRetries: 100, MaxTransport: 10, MaxRuntime: 1, FirstDelay: 5 * time.Millisecond, MaxDelay: time.Second, Share: 0.1, Burst: 1000}
+	return RetryConfig{
+		MaxRetries: 5, LoopMaxRetries: 100, MaxTransport: 10, MaxRuntime: 1,
+		FirstDelay: 5 * time.Millisecond, MaxDelay: time.Second, Share: 0.1, Burst: 1000,
+	}
 }
 
 // The built-in ret codes of each class.
@@ -87,19 +90,23 @@ func NewRetryPolicy(c RetryConfig) (*RetryPolicy, error) {
 	}
 	p := &RetryPolicy{
 		conf: c, exclude: codes("exclude_loop_retry_code", excludeCodes, c.Exclude), reuse: codes("reuse_retry_code", reuseCodes, c.Reuse),
-		loop: codes("loop_retry_code", slices.Concat(loopCodes, hostCodes), c.Loop), runtime: codes("runtime_retry_code", runtimeCodes, c.Runtime), circuit: codes("circuit_break_code", circuitCodes, c.Circuit), backoff: codes("backoff_retry_code", backoffCodes, c.Backoff),
+		loop:    codes("loop_retry_code", slices.Concat(loopCodes, hostCodes), c.Loop),
+		runtime: codes("runtime_retry_code", runtimeCodes, c.Runtime), circuit: codes("circuit_break_code", circuitCodes, c.Circuit),
+		backoff: codes("backoff_retry_code", backoffCodes, c.Backoff),
 	}
 	for _, n := range []struct {
 		key   string
 		n     int
 		limit int
-	}{{"max_retries", c.MaxRetries, 1000}, {"loop_max_retries", c.LoopMaxRetries, 1000}, {"transport_max_retries", c.MaxTransport, 1000}, {"runtime_max_retries", c.MaxRuntime, 1000}, {"retry_burst", c.Burst, 1e9}} {
+	}{{"max_retries", c.MaxRetries, 1000}, {"loop_max_retries", c.LoopMaxRetries, 1000},
+		{"transport_max_retries", c.MaxTransport, 1000}, {"runtime_max_retries", c.MaxRuntime, 1000}, {"retry_burst", c.Burst, 1e9}} {
 		if n.n < 0 || n.n > n.limit {
 			errorf("%s %d: must be between 0 and %d", n.key, n.n, n.limit)
 		}
 	}
 	if c.FirstDelay <= 0 || c.MaxDelay < c.FirstDelay {
-		errorf("backoff_retry_delay %s, max_delay %s: must be positive, and max_delay must be at least backoff_retry_delay", c.FirstDelay, c.MaxDelay)
+		errorf("backoff_retry_delay %s, max_delay %s: must be positive, and max_delay must be at least backoff_retry_delay",
+			c.FirstDelay, c.MaxDelay)
 	}
 	if !(c.Share >= 0 && c.Share <= 10) {
 		errorf("retry_share %v: must be between 0 and 10", c.Share)
@@ -157,13 +164,18 @@ func (p *RetryPolicy) After(r *Retries, code int, transport bool, u float64, lef
 	var limit int
 	switch v.Class {
 	case RetryReuse:
-		used, limit, v.SameHost = &r.Reuse, p.conf.MaxRetries, true
+		used = &r.Reuse
+		limit = p.conf.MaxRetries
+		v.SameHost = true
 	case RetryLoop:
-		used, limit = &r.Loop, p.conf.LoopMaxRetries
+		used = &r.Loop
+		limit = p.conf.LoopMaxRetries
 	case RetryTransport:
-		used, limit = &r.Transport, p.conf.MaxTransport
+		used = &r.Transport
+		limit = p.conf.MaxTransport
 	case RetryRuntime:
-		used, limit = &r.Runtime, p.conf.MaxRuntime
+		used = &r.Runtime
+		limit = p.conf.MaxRuntime
 	case RetryExclude, RetryNone:
 		v.Reason = "the error is not retryable"
 		return v
@@ -214,7 +226,8 @@ func (b *RetryBudget) Earn() { b.tokens = min(b.burst, b.tokens+b.share) }
 // Reconfigure applies the limits of p without refunding spent tokens.
 func (b *RetryBudget) Reconfigure(p *RetryPolicy) {
 	spent := b.burst - b.tokens
-	b.share, b.burst = p.conf.Share, float64(p.conf.Burst)
+	b.share = p.conf.Share
+	b.burst = float64(p.conf.Burst)
 	b.tokens = max(0, b.burst-spent)
 }
 

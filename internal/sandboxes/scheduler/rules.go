@@ -78,8 +78,12 @@ func (c *ExternalConfig) check(errorf func(format string, args ...any)) {
 	names := map[string]bool{}
 	for i := range c.Scorers {
 		s, d := &c.Scorers[i], DefaultScorer()
-		s.Weight, s.Timeout, s.InFlight = cmp.Or(s.Weight, d.Weight), cmp.Or(s.Timeout, d.Timeout), cmp.Or(s.InFlight, d.InFlight)
-		s.Failures, s.Cooldown, s.OnFailure = cmp.Or(s.Failures, d.Failures), cmp.Or(s.Cooldown, d.Cooldown), cmp.Or(s.OnFailure, d.OnFailure)
+		s.Weight = cmp.Or(s.Weight, d.Weight)
+		s.Timeout = cmp.Or(s.Timeout, d.Timeout)
+		s.InFlight = cmp.Or(s.InFlight, d.InFlight)
+		s.Failures = cmp.Or(s.Failures, d.Failures)
+		s.Cooldown = cmp.Or(s.Cooldown, d.Cooldown)
+		s.OnFailure = cmp.Or(s.OnFailure, d.OnFailure)
 		at := fmt.Sprintf("scorers[%d]", i)
 		if !scorerName.MatchString(s.Name) || names[s.Name] {
 			errorf("%s.name %.40q: must be unique and 1-64 characters of a-z, 0-9, _ and -", at, s.Name)
@@ -131,7 +135,9 @@ func ParseRules(text []byte) (*Rules, []string, error) {
 	case "cluster":
 		defaults.Scheduler = ClusterConfig()
 	default:
-		r.errs = append(r.errs, lineError{r.lines["scheduler.base"], fmt.Sprintf("scheduler.base %.40q: must be default or cluster", first.Scheduler.Base)})
+		r.errs = append(r.errs, lineError{
+			r.lines["scheduler.base"], fmt.Sprintf("scheduler.base %.40q: must be default or cluster", first.Scheduler.Base),
+		})
 	}
 	d := documentOf(&defaults)
 	if body != nil {
@@ -210,7 +216,8 @@ var keyPaths = map[string]string{
 	"enable_filters": "filter.enable_filters", "relax": "filter.relax", "scarce_labels": "filter.scarce_labels",
 	"node_max_mem_reserved": "filter.node_max_mem_reserved_in_mb",
 	"enable_scorers":        "score.enable_scorers", "resource_weights": "score.resource_weights", "param_factor": "score.param_factor",
-	"observer_share": "observer.share", "observer_hosts": "observer.hosts", "observer_time": "observer.time", "blind_share": "observer.degraded_reserve",
+	"observer_share": "observer.share", "observer_hosts": "observer.hosts",
+	"observer_time": "observer.time", "blind_share": "observer.degraded_reserve",
 }
 
 var (
@@ -236,7 +243,7 @@ func (r *reader) addAtKey(text string, all []string) {
 	}
 	line := r.line(path)
 	for _, other := range keyPattern.FindAllString(text[end:], -1) {
-		if line == 0 { // the error names several keys; use any of them
+		if line == 0 { // The error names several keys; use any of them.
 			line = r.lines[path[:strings.LastIndexByte(path, '.')+1]+other]
 		}
 	}
@@ -298,7 +305,11 @@ func (r *Rules) selectProfile(name string, in *reader) {
 		}
 	}
 	if name != "" && chosen == nil {
-		in.errs = append(in.errs, lineError{in.lines["scheduler.profile"], fmt.Sprintf("scheduler.profile %.40q: must be in scheduler.profiles or one of the built-in profiles %s", name, joinKeys(builtInProfiles))})
+		in.errs = append(in.errs, lineError{
+			in.lines["scheduler.profile"],
+			fmt.Sprintf("scheduler.profile %.40q: must be in scheduler.profiles or one of the built-in profiles %s",
+				name, joinKeys(builtInProfiles)),
+		})
 		return
 	}
 	if chosen != nil {
@@ -312,7 +323,9 @@ func (r *Rules) warnings() []string {
 	var all []string
 	for _, g := range []string{"cpu", "mem", "disk", "slots"} {
 		if !slices.Contains(r.Scheduler.Filters, g) {
-			all = append(all, fmt.Sprintf("scheduler.filter.enable_filters omits %s: creates will be sent to hosts that reject them for lack of capacity", g))
+			all = append(all,
+				fmt.Sprintf("scheduler.filter.enable_filters omits %s: "+
+					"creates will be sent to hosts that reject them for lack of capacity", g))
 		}
 	}
 	for _, g := range []string{"excluded", "breaker", "health", "affinity", "driver"} {
@@ -321,7 +334,8 @@ func (r *Rules) warnings() []string {
 		}
 	}
 	if len(r.External.Scorers) == 0 && slices.ContainsFunc(r.Scheduler.Scores, func(w Weighted) bool { return w.Name == externalScore }) {
-		all = append(all, "scheduler.score.enable_scorers has external_http_score, but scheduler.external has no scorers: every host gets the same score")
+		all = append(all,
+			"scheduler.score.enable_scorers has external_http_score, but scheduler.external has no scorers: every host gets the same score")
 	}
 	return all
 }

@@ -53,7 +53,8 @@ type filterPart struct {
 
 // filterKeys are the keys of a Config that appear unchanged in the filter section.
 var filterKeys = []string{
-	"node_max_cpu_util", "node_max_mem_reserved_conf", "node_max_mvm_num", "node_max_mvm_num_conf", "mvm_num_reserve_num_percent", "create_concurrent_limit",
+	"node_max_cpu_util", "node_max_mem_reserved_conf",
+	"node_max_mvm_num", "node_max_mvm_num_conf", "mvm_num_reserve_num_percent", "create_concurrent_limit",
 	"disk_usage_max_percent", "max_load_per_cpu", "metric_update_timeout", "local_metric_update_timeout", "metadata_timeout", "masters",
 }
 
@@ -116,7 +117,8 @@ type retries struct {
 }
 
 var retryKeys = []string{
-	"exclude_loop_retry_code", "reuse_retry_code", "loop_retry_code", "runtime_retry_code", "circuit_break_code", "backoff_retry_code", "max_retries", "loop_max_retries",
+	"exclude_loop_retry_code", "reuse_retry_code", "loop_retry_code", "runtime_retry_code",
+	"circuit_break_code", "backoff_retry_code", "max_retries", "loop_max_retries",
 	"transport_max_retries", "runtime_max_retries", "backoff_retry_delay", "max_delay", "retry_share", "retry_burst",
 }
 
@@ -126,8 +128,10 @@ func documentOf(r *Rules) document {
 		Scheduler: section{
 			Prefilters: c.Prefilters, TopN: c.TopN, Pick: c.Pick, BestOf: c.BestOf,
 			Filter: filterPart{
-				Filters: c.Filters, Relax: c.Relax, Scarce: c.Scarce, MaxCPUUtil: l.MaxCPUUtil, MemReserved: mib(l.MemReserved), MemReservedByType: maps.Clone(l.MemReservedByType),
-				MaxSandboxes: l.MaxSandboxes, SandboxShare: l.SandboxShare, Creates: l.Creates, DiskUsage: l.DiskUsage, LoadPerCPU: l.LoadPerCPU,
+				Filters: c.Filters, Relax: c.Relax, Scarce: c.Scarce, MaxCPUUtil: l.MaxCPUUtil,
+				MemReserved: mib(l.MemReserved), MemReservedByType: maps.Clone(l.MemReservedByType),
+				MaxSandboxes: l.MaxSandboxes, SandboxShare: l.SandboxShare,
+				Creates: l.Creates, DiskUsage: l.DiskUsage, LoadPerCPU: l.LoadPerCPU,
 				MetricStale: l.MetricStale, LocalStale: l.LocalStale, MetadataStale: l.MetadataStale, Masters: l.Masters,
 			},
 			Score:    scorePart{c.Scores, maps.Clone(c.Factors), c.ParamFactor, c.ActiveHosts, c.NegativeHosts},
@@ -151,7 +155,8 @@ func documentOf(r *Rules) document {
 	}
 	for _, p := range c.Profiles {
 		d.Scheduler.Profiles = append(d.Scheduler.Profiles, profilePart{
-			p.Name, p.Base, p.InstanceType, p.Labels, profileFilter{p.Filters}, p.Dropped, profileScore{p.Scores, p.Factors}, p.Pick, p.TopN,
+			p.Name, p.Base, p.InstanceType, p.Labels, profileFilter{p.Filters},
+			p.Dropped, profileScore{p.Scores, p.Factors}, p.Pick, p.TopN,
 		})
 	}
 	return d
@@ -161,27 +166,40 @@ func documentOf(r *Rules) document {
 func (d *document) rules(r *reader) *Rules {
 	s, f, y := &d.Scheduler, &d.Scheduler.Filter, &d.Cubelet
 	if x := y.MaxDelaySecond; x != 0 {
-		switch line := r.lines["cubelet_conf.max_delay_in_second"]; {
+		line := r.lines["cubelet_conf.max_delay_in_second"]
+		switch {
 		case r.lines["cubelet_conf.max_delay"] > 0:
-			r.errs = append(r.errs, lineError{line, "cubelet_conf.max_delay_in_second: conflicts with max_delay; they are the same setting, so remove one"})
+			r.errs = append(r.errs, lineError{
+				line, "cubelet_conf.max_delay_in_second: conflicts with max_delay; they are the same setting, so remove one",
+			})
 		case !(x > 0 && x <= 3600):
-			r.errs = append(r.errs, lineError{line, fmt.Sprintf("cubelet_conf.max_delay_in_second %v: must be greater than 0 and at most 3600", x)})
+			r.errs = append(r.errs, lineError{
+				line, fmt.Sprintf("cubelet_conf.max_delay_in_second %v: must be greater than 0 and at most 3600", x),
+			})
 		default:
 			y.MaxDelay = time.Duration(x * float64(time.Second))
 		}
 	}
 	if f.MemReserved < 0 || f.MemReserved > maxAmount>>20 {
-		r.errs = append(r.errs, lineError{r.lines["scheduler.filter.node_max_mem_reserved_in_mb"], fmt.Sprintf("scheduler.filter.node_max_mem_reserved_in_mb %d: must be between 0 and %d", f.MemReserved, maxAmount>>20)})
+		r.errs = append(r.errs, lineError{
+			r.lines["scheduler.filter.node_max_mem_reserved_in_mb"],
+			fmt.Sprintf("scheduler.filter.node_max_mem_reserved_in_mb %d: must be between 0 and %d", f.MemReserved, maxAmount>>20),
+		})
 		f.MemReserved = 0
 	}
 	out := &Rules{
 		Scheduler: Config{
-			Prefilters: s.Prefilters, Filters: f.Filters, Scores: s.Score.Scores, Pick: s.Pick, StaleAfter: DefaultConfig().StaleAfter, TopN: s.TopN, BestOf: s.BestOf,
-			Factors: s.Score.Factors, ParamFactor: s.Score.ParamFactor, ActiveHosts: s.Score.ActiveHosts, NegativeHosts: s.Score.NegativeHosts, Scarce: f.Scarce, Relax: f.Relax,
+			Prefilters: s.Prefilters, Filters: f.Filters, Scores: s.Score.Scores, Pick: s.Pick,
+			StaleAfter: DefaultConfig().StaleAfter, TopN: s.TopN, BestOf: s.BestOf,
+			Factors: s.Score.Factors, ParamFactor: s.Score.ParamFactor, ActiveHosts: s.Score.ActiveHosts,
+			NegativeHosts: s.Score.NegativeHosts, Scarce: f.Scarce, Relax: f.Relax,
 			Limits: Limits{
-				MaxCPUUtil: f.MaxCPUUtil, MemReserved: f.MemReserved << 20, MemReservedByType: f.MemReservedByType, MaxSandboxes: f.MaxSandboxes, SandboxShare: f.SandboxShare,
-				Creates: f.Creates, DiskUsage: f.DiskUsage, LoadPerCPU: f.LoadPerCPU, MetricStale: f.MetricStale, LocalStale: f.LocalStale, MetadataStale: f.MetadataStale, Masters: f.Masters,
-				ObserverShare: s.Observer.Share, ObserverHosts: s.Observer.Hosts, ObserverTime: s.Observer.Time, DegradedReserve: s.Observer.DegradedReserve,
+				MaxCPUUtil: f.MaxCPUUtil, MemReserved: f.MemReserved << 20, MemReservedByType: f.MemReservedByType,
+				MaxSandboxes: f.MaxSandboxes, SandboxShare: f.SandboxShare,
+				Creates: f.Creates, DiskUsage: f.DiskUsage, LoadPerCPU: f.LoadPerCPU, MetricStale: f.MetricStale,
+				LocalStale: f.LocalStale, MetadataStale: f.MetadataStale, Masters: f.Masters,
+				ObserverShare: s.Observer.Share, ObserverHosts: s.Observer.Hosts,
+				ObserverTime: s.Observer.Time, DegradedReserve: s.Observer.DegradedReserve,
 			},
 		},
 		Affinity: AffinityConfig{s.Types, s.LargeSizes, s.Keys},

@@ -60,7 +60,8 @@ func parseYAML(text []byte) (ast.Node, *lineError) {
 	for _, t := range doc.Tokens {
 		at := t.Position.Line
 		if at != line {
-			line, dashes = at, 0
+			line = at
+			dashes = 0
 		}
 		switch t.Type {
 		case token.AnchorType, token.AliasType, token.MergeKeyType:
@@ -98,7 +99,7 @@ var (
 // read decodes n into v. at is the path of n.
 func (r *reader) read(at string, n ast.Node, v reflect.Value) {
 	if _, null := n.(*ast.NullNode); null || n == nil {
-		return // empty counts as unset
+		return // An empty value counts as unset.
 	}
 	switch {
 	case v.Type() == weightedType:
@@ -106,7 +107,7 @@ func (r *reader) read(at string, n ast.Node, v reflect.Value) {
 			v.Set(reflect.ValueOf(Weighted{name, 1}))
 			return
 		}
-		v.Field(1).SetFloat(1) // default weight
+		v.Field(1).SetFloat(1) // This is the default weight.
 		r.readStruct(at, n, v)
 	case v.Kind() == reflect.Struct:
 		r.readStruct(at, n, v)
@@ -169,7 +170,9 @@ func (r *reader) readStruct(at string, n ast.Node, v reflect.Value) {
 		key, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("yaml"), ",")
 		fields[key] = v.Field(i)
 		if name := v.Type().Field(i).Tag.Get("preferred"); name != "" {
-			fields[name], preferred[key], preferred[name] = v.Field(i), name, name
+			fields[name] = v.Field(i)
+			preferred[key] = name
+			preferred[name] = name
 		}
 	}
 	for _, p := range r.pairs(at, n) {
@@ -196,14 +199,15 @@ func (r *reader) readStruct(at string, n ast.Node, v reflect.Value) {
 // the one given under the other key.
 func (r *reader) readAliased(preferred, used string, p *ast.MappingValueNode, v reflect.Value) {
 	if _, null := p.Value.(*ast.NullNode); null || p.Value == nil {
-		return // empty counts as unset
+		return // An empty value counts as unset.
 	}
 	before := v.Interface()
 	r.readScalar(used, p.Value, v)
 	if other := r.written[preferred]; other != "" && v.Interface() != before {
 		r.errorf(p.Key, "%s: conflicts with %s; they are the same setting, so remove one", used, other)
 	}
-	r.written[preferred], r.lines[preferred] = used, input.Line(p.Key)
+	r.written[preferred] = used
+	r.lines[preferred] = input.Line(p.Key)
 }
 
 // readMap merges entries into the existing map.
@@ -232,7 +236,8 @@ func (r *reader) readList(at string, n ast.Node, v reflect.Value) {
 		}
 		r.givenAsMap[at] = true
 		for _, p := range r.pairs(at, n) {
-			items, names = append(items, p.Value), append(names, p.Key.GetToken().Value)
+			items = append(items, p.Value)
+			names = append(names, p.Key.GetToken().Value)
 		}
 	default:
 		r.errorf(n, "%s: must be a list", at)
@@ -331,7 +336,10 @@ var ignoredKeys = []struct{ key, why string }{
 	{"scheduler.disable_backoff_filter_instance_type", "only soft filters can be relaxed: set scheduler.filter.relax"},
 	{"scheduler.score.score_interval", "scores are computed for each decision"},
 	{"scheduler.filter.sync_meta_data_interval", "set scheduler.filter.metadata_timeout"},
-	{"scheduler.overcommit_ratio", "hosts report their allocatable resources: set cubelet.cpu_overcommit and cubelet.mem_overcommit on each host"},
+	{
+		"scheduler.overcommit_ratio",
+		"hosts report their allocatable resources: set cubelet.cpu_overcommit and cubelet.mem_overcommit on each host",
+	},
 	{"scheduler.affinityconf.*.disable_vm_cgroup", "each sandbox always has its own resource limits"},
 	{"scheduler.affinityconf.*.disable_host_cgroup", "each sandbox always has its own resource limits"},
 	{"scheduler.instance_type_conf", "each host reports its own instance type"},

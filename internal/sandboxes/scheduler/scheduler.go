@@ -39,7 +39,7 @@ type Request struct {
 	Scope        []host.ID // hosts, or zones by name; empty: the whole fleet
 	EgressProxy  bool      // the host must have the egress proxy
 	Volumes      bool      // the driver must be able to mount volumes on the host
-	ReadOnly     bool      // likewise for read-only volumes; it implies Volumes
+	ReadOnly     bool      // The driver must support read-only volumes on the host. It implies Volumes.
 	Pause        bool      // the driver must be able to save and restore sandboxes on the host; Volumes implies it
 	IdlePause    bool      // the host must be able to pause idle sandboxes of the driver
 	Pin          host.ID   // the host that has the volumes' data; unlike Direct, all filters apply
@@ -58,7 +58,7 @@ type Request struct {
 	Unfit func(*host.Record) string `json:"-"`
 	// Shares has the part of the artifact, from 0 to 1, that hosts have in other artifacts. It may be nil.
 	Shares map[host.ID]float64 `json:",omitempty"`
-	// External holds optional external scores, 0..100, for the hosts that Best returned.
+	// External contains optional external scores, 0..100, for the hosts that Best returned.
 	External map[host.ID]float64
 	// Direct targets one host, for debugging. Only essential filters such as health and capacity apply, and
 	// Force skips even those.
@@ -128,14 +128,16 @@ func (s *Scheduler) ChooseAll(v *View, l *Ledger, requests []Request, all bool, 
 	decisions, errs := make([]Decision, len(requests)), make([]error, len(requests))
 	for i := range requests {
 		r := &requests[i]
-		if errs[i] = s.decide(&decisions[i], v, l, r, now); errs[i] == nil {
+		errs[i] = s.decide(&decisions[i], v, l, r, now)
+		if errs[i] == nil {
 			s.reserve(&decisions[i], l, r, now)
 		} else if all {
 			for k := range requests[:i] {
 				l.release(requests[k].Sandbox)
 			}
 			for k := range errs {
-				if errs[k] = errs[i]; k != i {
+				errs[k] = errs[i]
+				if k != i {
 					decisions[k] = Decision{}
 				}
 			}
@@ -167,14 +169,16 @@ func (s *Scheduler) Best(v *View, l *Ledger, r Request, n int, now time.Time) ([
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var d Decision
-	r.listAll, r.Explain = true, false
+	r.listAll = true
+	r.Explain = false
 	if err := s.decide(&d, v, l, &r, now); err != nil {
 		return nil, err
 	}
 	c := &l.cycle
 	best := slices.Clone(c.list)
 	slices.SortFunc(best, func(a, b ranked) int {
-		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(mix(v.pages[b.lane/lanes].hash[b.lane%lanes]^c.seed), mix(v.pages[a.lane/lanes].hash[a.lane%lanes]^c.seed)))
+		return cmp.Or(cmp.Compare(b.score, a.score),
+			cmp.Compare(mix(v.pages[b.lane/lanes].hash[b.lane%lanes]^c.seed), mix(v.pages[a.lane/lanes].hash[a.lane%lanes]^c.seed)))
 	})
 	out := make([]Scored, min(n, len(best)))
 	for i := range out {
@@ -213,7 +217,10 @@ func (s *Scheduler) decide(d *Decision, v *View, l *Ledger, r *Request, now time
 // runRelaxing runs the pipeline with ever fewer soft filters, and reports whether that has found a host.
 func (c *cycle) runRelaxing(d *Decision) bool {
 	for skip := range len(c.prof.relax) + 1 {
-		*d = Decision{Considered: c.view.Len(), Profile: c.prof.name, Degraded: c.degraded, DropCounts: d.DropCounts[:0], Relaxed: c.prof.relax[:skip]}
+		*d = Decision{
+			Considered: c.view.Len(), Profile: c.prof.name, Degraded: c.degraded,
+			DropCounts: d.DropCounts[:0], Relaxed: c.prof.relax[:skip],
+		}
 		c.run(d, c.prof.relax[:skip])
 		if d.Feasible > 0 {
 			return true
@@ -233,7 +240,9 @@ func (c *cycle) run(d *Decision, relaxed []string) {
 	c.selectFilters(relaxed)
 	c.selectScores()
 	best, second := ranked{lane: -1}, ranked{lane: -1}
-	c.list, c.listAll, c.explanation = c.list[:0], c.prof.needsList || c.req.Explain || c.req.listAll, nil
+	c.list = c.list[:0]
+	c.listAll = c.prof.needsList || c.req.Explain || c.req.listAll
+	c.explanation = nil
 	if c.req.Explain {
 		c.explanation = d
 	}
@@ -266,9 +275,11 @@ func (c *cycle) run(d *Decision, relaxed []string) {
 	if len(c.list) > 0 {
 		best, second = c.choose(d)
 	}
-	d.Host, d.Score = c.view.at(best.lane).ID, best.score
+	d.Host = c.view.at(best.lane).ID
+	d.Score = best.score
 	if second.lane >= 0 {
-		d.RunnerUp, d.NextScore = c.view.at(second.lane).ID, second.score
+		d.RunnerUp = c.view.at(second.lane).ID
+		d.NextScore = second.score
 	}
 	if c.req.Explain || c.req.Breakdown {
 		d.Parts = c.parts(best.lane)

@@ -11,7 +11,7 @@ import (
 // make decisions differ between architectures.
 type score func(c *cycle, m uint64, w float64, total *[lanes]float64)
 
-// inapplicable holds predicates that report whether a score does not apply to the request. Every host then
+// inapplicable contains predicates that report whether a score does not apply to the request. Every host then
 // gets 100.
 var inapplicable = map[string]func(c *cycle) bool{
 	"template_locality":   func(c *cycle) bool { return c.req.Artifact == "" },
@@ -78,11 +78,15 @@ func add(total *[lanes]float64, m uint64, x float64) {
 func leastAllocated(c *cycle, m uint64, w float64, total *[lanes]float64) {
 	p, h, w := c.p, c.h, float64(50*w)
 	requestedCPU, requestedMem := c.requested[dimCPU], c.requested[dimMem]
-	freeCPU, freeMem, reservedCPU, reservedMem := &p.free[dimCPU], &p.free[dimMem], &h.amount[dimCPU], &h.amount[dimMem]
+	freeCPU := &p.free[dimCPU]
+	freeMem := &p.free[dimMem]
+	reservedCPU := &h.amount[dimCPU]
+	reservedMem := &h.amount[dimMem]
 	perCPU, perMem := &p.reciprocal[dimCPU], &p.reciprocal[dimMem]
 	for ; m != 0; m &= m - 1 {
 		i := bits.TrailingZeros64(m) & (lanes - 1)
-		cpu, mem := max(0, freeCPU[i]-reservedCPU[i]-requestedCPU), max(0, freeMem[i]-reservedMem[i]-requestedMem)
+		cpu := max(0, freeCPU[i]-reservedCPU[i]-requestedCPU)
+		mem := max(0, freeMem[i]-reservedMem[i]-requestedMem)
 		total[i] += float64(w * (float64(float64(cpu)*perCPU[i]) + float64(float64(mem)*perMem[i])))
 	}
 }
@@ -93,7 +97,7 @@ func (c *cycle) freeShare(dim, i int) float64 {
 }
 
 func templateLocality(c *cycle, m uint64, w float64, total *[lanes]float64) {
-	add(total, m&c.holders.word(c.k), float64(100*w))
+	add(total, m&c.withArtifact.word(c.k), float64(100*w))
 	if c.req.Shares != nil {
 		perHost(sharedImage)(c, m, w*sharedImageWeight, total)
 	}
@@ -104,7 +108,7 @@ const sharedImageWeight = 0.5
 
 // sharedImage is the percentage of the artifact that a host without it has in other artifacts.
 func sharedImage(c *cycle, i int) float64 {
-	if c.holders.word(c.k)>>i&1 != 0 {
+	if c.withArtifact.word(c.k)>>i&1 != 0 {
 		return 0
 	}
 	return percent(100 * c.req.Shares[c.p.hosts[i].ID])
@@ -156,13 +160,13 @@ const (
 // imageScore favors a host that has the request's image, by the image's size times
 // the share of hosts that have it. If the size is unknown, such a host gets 100.
 func imageScore(c *cycle, i int) float64 {
-	if c.req.Artifact == "" || c.holders.word(c.k)>>i&1 == 0 {
+	if c.req.Artifact == "" || c.withArtifact.word(c.k)>>i&1 == 0 {
 		return 0
 	}
 	if c.req.ImageBytes <= 0 {
 		return 100
 	}
-	sum := float64(c.req.ImageBytes) * (float64(c.holders.n) / float64(c.view.Len()))
+	sum := float64(c.req.ImageBytes) * (float64(c.withArtifact.n) / float64(c.view.Len()))
 	return 100 * (min(maxImageSize, max(minImageSize, sum)) - minImageSize) / (maxImageSize - minImageSize)
 }
 
@@ -244,7 +248,7 @@ var factors = map[string]factor{
 	"req_cpu":     func(c *cycle, i int) float64 { return c.freeShare(dimCPU, i) },
 	"req_mem":     func(c *cycle, i int) float64 { return c.freeShare(dimMem, i) },
 	"image_id":    imageScore,
-	"template_id": func(c *cycle, i int) float64 { return 100 * float64(c.holders.word(c.k)>>i&1) },
+	"template_id": func(c *cycle, i int) float64 { return 100 * float64(c.withArtifact.word(c.k)>>i&1) },
 }
 
 // unused returns the percentage of a dimension that is neither allocated nor reserved.

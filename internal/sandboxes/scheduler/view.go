@@ -28,10 +28,10 @@ type View struct {
 
 // roster maps hosts to lanes. Views that share a roster have the same lanes.
 type roster struct {
-	index pmap[host.ID, int32]
-	spare []int32 // lanes of hosts that left
-	lanes int32
-	hosts int
+	index   pmap[host.ID, int32]
+	vacated []int32 // lanes of hosts that left
+	lanes   int32
+	hosts   int
 }
 
 type tagKind uint8
@@ -43,8 +43,8 @@ const (
 	tagLabel   // key and value
 	tagKey     // has the label, whatever its value
 	tagVolumes // can mount volumes with this driver; empty: with its default driver
-	tagPause   // likewise, can pause
-	tagReaders // likewise, can mount read-only volumes
+	tagPause   // The value is a driver that can pause.
+	tagReaders // The value is a driver that can mount read-only volumes.
 )
 
 // tag is an indexed attribute of hosts.
@@ -53,7 +53,7 @@ type tag struct {
 	key, value string
 }
 
-// set holds the lanes that have a tag, with one word per page.
+// set contains the lanes that have a tag, with one word per page.
 type set struct {
 	gen   uint64
 	words []uint64
@@ -70,7 +70,7 @@ func (s *set) word(page int) uint64 {
 // maxDomains limits the distinct values of a label used in a Spread.
 const maxDomains = 128
 
-// domain holds the sorted values of one label, or none if they exceed maxDomains.
+// domain contains the sorted values of one label, or none if they exceed maxDomains.
 type domain struct {
 	gen      uint64
 	values   []string
@@ -90,7 +90,11 @@ func NewView(hosts []host.Record, now time.Time) *View {
 // the affected pages and sets. A report with a lower Revision than the known one arrived out of order, so
 // the host keeps its status except for artifacts and readiness.
 func (v *View) With(now time.Time, changed []host.Record, gone ...host.ID) *View {
-	b := builder{View: &View{gen: v.gen + 1, pages: slices.Clone(v.pages), roster: v.roster, builtAt: now}, tags: v.tags.write(), domains: v.domains.write()}
+	b := builder{
+		View: &View{
+			gen: v.gen + 1, pages: slices.Clone(v.pages), roster: v.roster, builtAt: now,
+		}, tags: v.tags.write(), domains: v.domains.write(),
+	}
 	for _, id := range gone {
 		b.remove(id)
 	}
@@ -107,7 +111,8 @@ func (v *View) With(now time.Time, changed []host.Record, gone ...host.ID) *View
 			b.oldest[i] = min(b.oldest[i], p.oldest[i])
 		}
 	}
-	b.View.tags, b.View.domains = *b.tags.pmap, *b.domains.pmap
+	b.View.tags = *b.tags.pmap
+	b.View.domains = *b.domains.pmap
 	if b.index.pmap != nil {
 		b.roster.index = *b.index.pmap
 	}
@@ -145,7 +150,7 @@ type builder struct {
 func (b *builder) mutableRoster() *roster {
 	if b.index.pmap == nil {
 		clone := *b.roster
-		clone.spare = slices.Clone(clone.spare)
+		clone.vacated = slices.Clone(clone.vacated)
 		b.index = clone.index.write()
 		b.roster = &clone
 	}
@@ -167,8 +172,10 @@ func (b *builder) page(n int32) *page {
 	p := b.pages[at]
 	if p.gen != b.gen {
 		clone := *p
-		clone.gen, clone.serial = b.gen, serials.Add(1)
-		p, b.pages[at] = &clone, &clone
+		clone.gen = b.gen
+		clone.serial = serials.Add(1)
+		p = &clone
+		b.pages[at] = &clone
 		b.touched = append(b.touched, p)
 	}
 	return p
@@ -178,8 +185,9 @@ func (b *builder) put(h *host.Record) {
 	n, known := b.lane(h.ID)
 	if !known {
 		r := b.mutableRoster()
-		if k := len(r.spare); k > 0 {
-			n, r.spare = r.spare[k-1], r.spare[:k-1]
+		if k := len(r.vacated); k > 0 {
+			n = r.vacated[k-1]
+			r.vacated = r.vacated[:k-1]
 		} else {
 			n = r.lanes
 			r.lanes++
@@ -192,9 +200,12 @@ func (b *builder) put(h *host.Record) {
 	if old != nil && old.Usage.Revision > 0 && h.Usage.Revision > 0 && h.Usage.Revision < old.Usage.Revision {
 		// The newer usage report covers neither artifacts nor readiness, so take those from the row.
 		row := h.Status
-		h.Status, h.HeartbeatAt = old.Status, old.HeartbeatAt
-		h.Allocatable.DiskBytes = old.Allocatable.DiskBytes // it varies with the usage
-		h.Artifacts, h.Ready, h.Reason = row.Artifacts, row.Ready, row.Reason
+		h.Status = old.Status
+		h.HeartbeatAt = old.HeartbeatAt
+		h.Allocatable.DiskBytes = old.Allocatable.DiskBytes // It varies with the usage.
+		h.Artifacts = row.Artifacts
+		h.Ready = row.Ready
+		h.Reason = row.Reason
 		h.Sleepers.Stay = row.Sleepers.Stay // A master decides this, not the host.
 	}
 	b.retag(n, old, h)
@@ -208,7 +219,7 @@ func (b *builder) remove(id host.ID) {
 	}
 	r := b.mutableRoster()
 	b.index.drop(id)
-	r.spare = append(r.spare, n)
+	r.vacated = append(r.vacated, n)
 	r.hosts--
 	p := b.page(n)
 	b.retag(n, p.hosts[n%lanes], nil)
@@ -245,7 +256,8 @@ func (b *builder) mark(t tag, n int32, on bool) {
 	if s == nil || s.gen != b.gen {
 		clone := &set{gen: b.gen}
 		if s != nil {
-			clone.words, clone.n = slices.Clone(s.words), s.n
+			clone.words = slices.Clone(s.words)
+			clone.n = s.n
 		}
 		s = clone
 		b.tags.set(t, s)
@@ -276,7 +288,8 @@ func (b *builder) domain(t tag, on bool) {
 	if d == nil || d.gen != b.gen {
 		clone := &domain{gen: b.gen}
 		if d != nil {
-			clone.values, clone.overflow = slices.Clone(d.values), d.overflow
+			clone.values = slices.Clone(d.values)
+			clone.overflow = d.overflow
 		}
 		d = clone
 		b.domains.set(t.key, d)
@@ -287,7 +300,8 @@ func (b *builder) domain(t tag, on bool) {
 	case !on && has:
 		d.values = slices.Delete(d.values, at, at+1)
 	case on && len(d.values) == maxDomains:
-		d.values, d.overflow = nil, true
+		d.values = nil
+		d.overflow = true
 	case on && !has:
 		d.values = slices.Insert(d.values, at, t.value)
 	}
@@ -354,7 +368,9 @@ func sameTags(a, b *host.Record) bool {
 	return a.InstanceType == b.InstanceType && a.Zone == b.Zone && a.ClusterLabel == b.ClusterLabel && a.Usage.CPUType == b.Usage.CPUType &&
 		a.Allocatable.MemBytes == b.Allocatable.MemBytes && a.Allocatable.MilliCPU == b.Allocatable.MilliCPU &&
 		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Artifacts, b.Artifacts) && slices.Equal(a.Drivers, b.Drivers) &&
-		a.DefaultDriver == b.DefaultDriver && !slices.ContainsFunc(a.OfferedDrivers(), func(d string) bool { return a.CapabilitiesOf(d) != b.CapabilitiesOf(d) })
+		a.DefaultDriver == b.DefaultDriver && !slices.ContainsFunc(a.OfferedDrivers(), func(d string) bool {
+		return a.CapabilitiesOf(d) != b.CapabilitiesOf(d)
+	})
 }
 
 // Len returns the number of hosts.
