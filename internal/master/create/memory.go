@@ -46,5 +46,5 @@ func (w *waitable) countNeeds(ctx context.Context, r backlog.Request) error {
 		n += httpapi.FootprintOf(s.Labels, s.Affinity, s.Scope, s.FetchScope).Heap
 	}
 	w.needsCounted = true
-	return httpapi.Creates.Hold(ctx, n)
+	return httpapi.Creates.Reserve(ctx, n)
 }

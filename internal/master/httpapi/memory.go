@@ -63,7 +63,7 @@ type account struct {
 
 type accountKey struct{}
 
-// Track lets the authenticated requests to next use Hold, and releases what they hold when they end.
+// Track lets the authenticated requests to next use Reserve, and releases what they have reserved when they end.
 func (m *Memory) Track(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		a := &account{Memory: m, tenant: auth.PrincipalOf(r.Context()).Tenant}
@@ -89,13 +89,13 @@ func headerBytes(r *http.Request) int {
 	return n
 }
 
-// Hold counts n bytes until the request of ctx ends, or fails with fault.QueueFull.
-func (p Pool) Hold(ctx context.Context, n int) error {
+// Reserve counts n bytes until the request of ctx ends, or fails with fault.QueueFull.
+func (p Pool) Reserve(ctx context.Context, n int) error {
 	_, err := p.Borrow(ctx, n)
 	return err
 }
 
-// Borrow is Hold for bytes that the request may release earlier. release is never nil.
+// Borrow counts n bytes until release is called or the request ends. release is never nil.
 func (p Pool) Borrow(ctx context.Context, n int) (release func(), err error) {
 	if a, ok := ctx.Value(accountKey{}).(*account); ok && n > pools[p].free {
 		if err = a.take(p, n); err == nil {
@@ -160,7 +160,7 @@ func (a *account) add(p Pool, n int) {
 }
 
 // Read is d.Read for a body that counts while it arrives, so that slow or simultaneous uploads are bounded too.
-// Afterwards the request holds what weigh returns.
+// Afterwards the request counts with what weigh returns.
 func (p Pool) Read(d Decoding, r *http.Request, into any, weigh func() int) (*http.Request, error) {
 	a, ok := r.Context().Value(accountKey{}).(*account)
 	if !ok {
@@ -176,7 +176,7 @@ func (p Pool) Read(d Decoding, r *http.Request, into any, weigh func() int) (*ht
 	if err != nil {
 		return r, err
 	}
-	return r, p.Hold(r.Context(), weigh())
+	return r, p.Reserve(r.Context(), weigh())
 }
 
 // countedBody takes memory from an account for the bytes that are read.

@@ -25,11 +25,11 @@ func TestMemoryIsSharedAndReturned(t *testing.T) {
 		}
 	}
 	during("", func(r *http.Request) {
-		expect(Calls.Hold(r.Context(), 60<<20), fault.InvalidInput)
-		expect(Calls.Hold(r.Context(), 50<<20), nil) // more than the input of the largest command
+		expect(Calls.Reserve(r.Context(), 60<<20), fault.InvalidInput)
+		expect(Calls.Reserve(r.Context(), 50<<20), nil) // more than the input of the largest command
 		during("", func(r *http.Request) {
-			expect(Calls.Hold(r.Context(), 1<<10), nil)
-			expect(Creates.Hold(r.Context(), 100<<20), nil)
+			expect(Calls.Reserve(r.Context(), 1<<10), nil)
+			expect(Creates.Reserve(r.Context(), 100<<20), nil)
 			_, err := Calls.Read(Lenient, r, new(string), func() int { return 0 })
 			expect(err, fault.QueueFull)
 		})

@@ -43,7 +43,10 @@ func (s *Runner) Guest() *guestclient.Client { return s.guest }
 func (s *Runner) WithLifetime(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	stopAfter := context.AfterFunc(s.alive, cancel)
-	return ctx, func() { stopAfter(); cancel() }
+	return ctx, func() {
+		stopAfter()
+		cancel()
+	}
 }
 
 // Stopped reports whether the sandbox has stopped running. It is true before a delete kills any
@@ -92,11 +95,14 @@ func (c *Cubelet) ExposedPort(id string, generation int64, port int32) (*Runner,
 	defer c.ledger.Unlock()
 	switch e := i.entry(); {
 	case generation != 0 && max(e.Generation, 1) != generation: // a stored 0 is the first generation
-		return nil, guestclient.Port{}, fault.New(fault.StaleGeneration, "sandbox %s: requested generation %d does not match its current generation %d", id, generation, e.Generation)
+		return nil, guestclient.Port{}, fault.New(fault.StaleGeneration,
+			"sandbox %s: requested generation %d does not match its current generation %d", id, generation, e.Generation)
 	case len(e.Ports) > 0 && port != guestclient.GuestPort && !slices.Contains(e.Ports, port):
 		return nil, guestclient.Port{}, fault.New(fault.PortNotOpen, "port %d of sandbox %s is not exposed", port, id)
 	default:
-		return i, guestclient.Port{SandboxID: id, IP: e.Network.IP, Number: int(port), Exposed: slices.Contains(e.Ports, port), Guest: i.guest}, nil
+		return i, guestclient.Port{
+			SandboxID: id, IP: e.Network.IP, Number: int(port), Exposed: slices.Contains(e.Ports, port), Guest: i.guest,
+		}, nil
 	}
 }
 

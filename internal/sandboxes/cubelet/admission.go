@@ -51,7 +51,8 @@ func (c *Cubelet) admit(e journal.Entry, space *diskClaim) (s *Runner, owner boo
 		return nil, false, err
 	}
 	disk := room.Claim{Kind: room.Create, Bytes: e.Resources.DiskBytes + newBytes, Disk: e.Resources.DiskBytes}
-	if err := space.checkLocked(diskNeed{Claim: disk, what: "sandbox " + e.ID, artifact: e.ArtifactID, versions: e.ReadOnlyVolumes}); err != nil {
+	if err := space.checkLocked(diskNeed{Claim: disk, what: "sandbox " + e.ID,
+		artifact: e.ArtifactID, versions: e.ReadOnlyVolumes}); err != nil {
 		return nil, false, err
 	}
 	if _, err := os.Stat(c.images.Path(e.ArtifactID)); err != nil {
@@ -67,13 +68,16 @@ func (c *Cubelet) admit(e journal.Entry, space *diskClaim) (s *Runner, owner boo
 		w = c.warm.takeLocked(pool)
 	}
 	if w != nil {
-		e.Box, e.Network, e.Guest = w.id, w.status.Network, w.status.Guest
+		e.Box = w.id
+		e.Network = w.status.Network
+		e.Guest = w.status.Guest
 	} else if e.Network, err = c.reserveNetworkLocked(e.ID); err != nil {
 		return nil, false, err
 	}
 	s = c.newRunner(e, starting)
 	if w != nil {
-		s.warm, s.guest = w, w.guest.WithToken(e.AccessToken)
+		s.warm = w
+		s.guest = w.guest.WithToken(e.AccessToken)
 	}
 	s.waiters = 1
 	s.source = source
@@ -94,16 +98,21 @@ func (c *Cubelet) admit(e journal.Entry, space *diskClaim) (s *Runner, owner boo
 // sameRequest reports whether two create requests describe the same sandbox.
 func sameRequest(a, b journal.Entry) bool {
 	return a.TemplateID == b.TemplateID && a.ArtifactID == b.ArtifactID && a.Resources == b.Resources && a.Writable == b.Writable &&
-		a.Hostname == b.Hostname && a.User == b.User && a.PreferredUser == b.PreferredUser && a.WorkingDir == b.WorkingDir && reflect.DeepEqual(a.Command, b.Command) && reflect.DeepEqual(a.Probe, b.Probe) &&
+		a.Hostname == b.Hostname && a.User == b.User && a.PreferredUser == b.PreferredUser &&
+		a.WorkingDir == b.WorkingDir && reflect.DeepEqual(a.Command, b.Command) && reflect.DeepEqual(a.Probe, b.Probe) &&
 		maps.Equal(a.Envs, b.Envs) && maps.Equal(a.Metadata, b.Metadata) &&
-		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) && a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
-		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver && a.Shm == b.Shm && a.IdlePause == b.IdlePause &&
+		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) &&
+		a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
+		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) &&
+		a.Driver == b.Driver && a.Shm == b.Shm && a.IdlePause == b.IdlePause &&
 		slices.Equal(a.Volumes, b.Volumes) && slices.Equal(a.ReadOnlyVolumes, b.ReadOnlyVolumes)
 }
 
 // admitNextLocked admits the next generation of s, which has saved state, and returns its new
 // runner with a full reservation. The status of s does not change. A rollback has its disk already, and passes no claim.
-func (c *Cubelet) admitNextLocked(s *Runner, space *diskClaim, phase journal.Phase, generation int64, filesOnly, hostGuest bool) (*Runner, error) {
+func (c *Cubelet) admitNextLocked(
+	s *Runner, space *diskClaim, phase journal.Phase, generation int64, filesOnly, hostGuest bool,
+) (*Runner, error) {
 	if err := s.checkReleasedLocked(); err != nil {
 		return nil, err
 	}
@@ -128,14 +137,23 @@ func (c *Cubelet) admitNextLocked(s *Runner, space *diskClaim, phase journal.Pha
 	var err error
 	e.Runtime = ""
 	if w != nil {
-		e.Runtime, e.Network, e.Guest = w.id, w.status.Network, w.status.Guest
+		e.Runtime = w.id
+		e.Network = w.status.Network
+		e.Guest = w.status.Guest
 	} else if e.Network, err = c.reserveNetworkLocked(e.ID); err != nil {
 		return nil, err
 	}
-	e.Released, e.Kernel, e.Steps, e.Phase, e.Generation, e.Failed = false, runtime.Process{}, nil, phase, generation, nil
-	e.HostGuest, e.Reason = hostGuest, ""
+	e.Released = false
+	e.Kernel = runtime.Process{}
+	e.Steps = nil
+	e.Phase = phase
+	e.Generation = generation
+	e.Failed = nil
+	e.HostGuest = hostGuest
+	e.Reason = ""
 	n := c.newRunner(e, s.state)
-	n.warm, n.filesOnly = w, filesOnly
+	n.warm = w
+	n.filesOnly = filesOnly
 	if phase == journal.Resuming {
 		n.stepLocked(onResume)
 	}
@@ -187,13 +205,13 @@ func (c *Cubelet) reserveNetworkLocked(id string) (network.Network, error) {
 	return n, c.ledger.withUsageLocked(fault.Wrap(fault.InsufficientCapacity, err, "network of sandbox %s", id))
 }
 
-// reservation returns the host capacity that s holds.
+// reservation returns the host capacity that is reserved for s.
 func (s *Runner) reservation() host.Resources {
 	switch {
 	case s.reserved:
 		// The scheduler cannot know the overhead in advance, so it counts only once the sandbox is admitted.
 		return s.size().Add(host.Resources{MemBytes: s.driver.Overhead(s.size().MemBytes)})
-	case s.status.Saved != nil && s.ledger.reservesSaved && s.state != rollingBack: // a rollback passes its disk on
+	case s.status.Saved != nil && s.ledger.reservesSaved && s.state != rollingBack: // A rollback passes its whole disk on.
 		return host.Resources{DiskBytes: s.savedBytesLocked()}
 	case s.status.Saved != nil:
 		return host.Resources{DiskBytes: max(s.size().DiskBytes, s.savedBytesLocked())}

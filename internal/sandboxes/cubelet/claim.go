@@ -37,7 +37,7 @@ type claim struct {
 
 const (
 	claimFile = "tag"
-	// parentsFile, in the run directory, lists the parent cgroups that may hold sandboxes.
+	// parentsFile, in the run directory, lists the parent cgroups that may contain sandboxes.
 	parentsFile = "cgroups"
 )
 
@@ -88,7 +88,9 @@ func claimTag(dir, cgroupParent string, j journal.Journal) (tag string, groups *
 			return "", nil, fault.Wrap(fault.DataDirUnusable, err, "journal")
 		}
 		if try == 100 || slices.ContainsFunc(entries, func(e journal.Entry) bool { return e.Kernel.Alive() }) {
-			return "", nil, fault.New(fault.DataDirLocked, "%s belongs to another installation, and %s cannot change its tag while the sandboxes in its journal run", runDirOf(c.Tag), dir)
+			return "", nil, fault.New(fault.DataDirLocked,
+				"%s belongs to another installation, and %s cannot change its tag while the sandboxes in its journal run",
+				runDirOf(c.Tag), dir)
 		}
 		c.Tag = shortHash(fmt.Sprint(c.ID, try))
 	}

@@ -23,7 +23,9 @@ func (c *Cubelet) initComponents() {
 			c.heartbeatSoon()
 		},
 	}
-	c.checkpoints = statestore.NewCheckpoints(c.prepared, func(e journal.Spec) bool { return c.capabilities(e.Driver).SavesMemory && c.warmEligible(e) })
+	c.checkpoints = statestore.NewCheckpoints(c.prepared, func(e journal.Spec) bool {
+		return c.capabilities(e.Driver).SavesMemory && c.warmEligible(e)
+	})
 	c.warm = warmPool{
 		env: &c.environment, ledger: c.ledger, cfg: c.cfg.Cubelet.Warm, demand: map[shape]demand{}, wake: wake.New(),
 		terminateLocked: (*Runner).terminateLocked,
@@ -39,13 +41,15 @@ func (c *Cubelet) initComponents() {
 func (c *Cubelet) runJobs(ctx context.Context) {
 	cfg := c.cfg.Cubelet
 	start := func(run func(context.Context)) { c.wg.Go(func() { run(ctx) }) }
-	start(jobs.Housekeeper{Log: c.log, Sandboxes: c.jobSandboxes, ReserveRevisions: func() error { return c.ledger.revision.extend(c.ledger) }}.Run)
+	start(jobs.Housekeeper{Log: c.log, Sandboxes: c.jobSandboxes, ReserveRevisions: func() error {
+		return c.ledger.revision.extend(c.ledger)
+	}}.Run)
 	start(c.cache.monitor.Run)
 	start(func(ctx context.Context) { periodic.Run(ctx, unstallInterval, c.unstall) })
 	start(jobs.CacheTrimmer{Exceeded: c.cache.exceeded, EvictOne: func(ctx context.Context) bool { return c.cache.reclaim(ctx, 0) }}.Run)
 	start(jobs.Autosaver{Interval: cfg.AutosaveInterval, Log: c.log, Sandboxes: c.jobSandboxes}.Run)
 	if cfg.Warm.MaxPerTemplate != 0 {
-		start(jobs.Refiller{Pool: &c.warm, Wake: c.warm.wake, HasMemory: hasSpareMemory, Boot: c.warm.boot}.Run)
+		start(jobs.Refiller{Pool: &c.warm, Wake: c.warm.wake, HasMemory: hasFreeMemory, Boot: c.warm.boot}.Run)
 	}
 	c.wg.Go(func() { c.cores.Run(ctx, c.log) })
 	c.wg.Go(func() { c.nets.KeepSpares(ctx, cfg.NetworkPool) })

@@ -132,7 +132,8 @@ func (s *Runner) awaitCreate(ctx context.Context) error {
 	if err := waitFor(ctx, s.started); err != nil {
 		s.ledger.Lock()
 		defer s.ledger.Unlock()
-		if s.waiters--; s.waiters == 0 && s.state == starting {
+		s.waiters--
+		if s.waiters == 0 && s.state == starting {
 			s.abort(errAbandoned)
 		}
 		return err

@@ -11,7 +11,7 @@
 //   - The warmPool keeps sandboxes and runtimes ready for creates.
 //   - The diskCache evicts prepared images and on-demand templates.
 //
-// Package statestore manages the saved state, jobs holds the background loops, and hostgrpc serves the gRPC API.
+// Package statestore manages the saved state, jobs contains the background loops, and hostgrpc serves the gRPC API.
 package cubelet
 
 import (
@@ -45,7 +45,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
-// Deps holds the dependencies of a Cubelet.
+// Deps contains the dependencies of a Cubelet.
 type Deps struct {
 	Config  config.Config
 	Log     *slog.Logger
@@ -102,7 +102,8 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	}
 	dir := Dir(d.Config.DataDir)
 	c := &Cubelet{
-		tls: d.TLS, refused: d.NotifyRejected, withMaster: d.WithMaster, version: d.Version, port: d.GRPCPort, reported: make(chan struct{}),
+		tls: d.TLS, refused: d.NotifyRejected, withMaster: d.WithMaster,
+		version: d.Version, port: d.GRPCPort, reported: make(chan struct{}),
 		environment: environment{
 			cfg: d.Config, log: d.Log, dir: dir, ledger: newLedger(d.Config.Cubelet, dir),
 			mounts:       mount.New(filepath.Join(dir, "mounts")),
@@ -125,12 +126,17 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, TLS: d.TLS, AllowedRedirects: d.Config.Redirects(), Cache: cache})
+	c.images = images.New(images.Options{
+		Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken,
+		TLS: d.TLS, AllowedRedirects: d.Config.Redirects(), Cache: cache,
+	})
 	c.registerCacheMetrics(d.Metrics)
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "paddock_warm_ready_sandboxes", Help: "Warm sandboxes that are ready to be claimed."}, c.warm.ready))
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
-		prometheus.GaugeOpts{Name: "paddock_standby_runtimes", Help: "Runtimes that were created ahead and are ready to restore a memory image."}, c.warm.standbys))
+		prometheus.GaugeOpts{
+			Name: "paddock_standby_runtimes", Help: "Runtimes that were created ahead and are ready to restore a memory image.",
+		}, c.warm.standbys))
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "paddock_start_checkpoints", Help: "Checkpoints in the cache of slow starts."}, c.startCheckpoints))
 	c.baseCtx, c.cancelBase = context.WithCancel(context.WithoutCancel(ctx))
@@ -143,7 +149,8 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c.runDir, c.cgroups = runDirOf(tag), groups
+	c.runDir = runDirOf(tag)
+	c.cgroups = groups
 	defer func() {
 		if err != nil {
 			_ = groups.Remove() // fails if the cgroup still has sandboxes
@@ -163,7 +170,8 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	c.finalized.Store(missing == nil)
 	c.ledger.openPausedDisk()
 	if c.disk, err = diskspace.ID(dir); err != nil {
-		c.log.WarnContext(ctx, "cannot identify the disk, so no paused sandbox is evicted to a directory", slog.String("error", err.Error()))
+		c.log.WarnContext(ctx, "cannot identify the disk, so no paused sandbox is evicted to a directory",
+			slog.String("error", err.Error()))
 	}
 	if c.ledger.volumeSizes, err = c.volumes.Open(); err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "volumes")
@@ -172,7 +180,8 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "read-only volumes")
 	}
 	if err := c.openGuest(); err != nil {
-		c.log.WarnContext(ctx, "cannot supply templatecenter.guest_binary, so sandboxes get the guest of their template", slog.String("error", err.Error()))
+		c.log.WarnContext(ctx, "cannot supply templatecenter.guest_binary, so sandboxes get the guest of their template",
+			slog.String("error", err.Error()))
 	}
 	if err := c.openDrivers(); err != nil {
 		return nil, err
@@ -199,7 +208,8 @@ func (c *Cubelet) openHostResources(ctx context.Context, tag string) error {
 	}
 	ports, plane := hostpolicy.ControlPlane(ctx, c.log, c.port, c.cfg.Master)
 	c.nets = network.New(tag, subnet, ports...)
-	c.nets.Log, c.nets.MaxSandboxes = c.log, c.cfg.Cubelet.MaxSandboxes
+	c.nets.Log = c.log
+	c.nets.MaxSandboxes = c.cfg.Cubelet.MaxSandboxes
 	if err := c.openEgress(subnet, ports, plane); err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func (s *Runner) retry(msg string, do func(context.Context) error) bool {
 	}
 }
 
-// release frees whichever host resources s holds, but keeps its journal entry. It is idempotent.
+// release frees whichever host resources s uses, but keeps its journal entry. It is idempotent.
 func (s *Runner) release(ctx context.Context) error {
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
@@ -145,7 +145,8 @@ func (s *Runner) releaseRuntime(ctx context.Context) error {
 	var parts errgroup.Group
 	parts.Go(func() error { return s.releaseNetwork(ctx) })
 	parts.Go(func() error {
-		return errors.Join(os.RemoveAll(filepath.Join(s.boxDir(), "runtime")), os.RemoveAll(s.guestDir()), os.RemoveAll(s.env.saved.Origin(s.boxID)))
+		return errors.Join(os.RemoveAll(filepath.Join(s.boxDir(), "runtime")),
+			os.RemoveAll(s.guestDir()), os.RemoveAll(s.env.saved.Origin(s.boxID)))
 	})
 	parts.Go(func() error { return os.RemoveAll(s.env.saved.LastPause(s.boxID)) })
 	parts.Go(func() error { return s.env.saved.RemoveAutosave(s.boxID) })

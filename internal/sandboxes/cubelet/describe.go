@@ -35,8 +35,10 @@ func (s *Runner) Describe() *hostpb.Sandbox {
 		steps[name] = took.Microseconds()
 	}
 	m := &hostpb.Sandbox{
-		SandboxId: s.spec.ID, TemplateId: s.spec.TemplateID, ArtifactId: s.spec.ArtifactID, State: protoStates[s.state], Ip: s.status.Network.IP, Reason: s.reason, StepUs: steps,
-		Resources: protoResources(s.size()), CreatedAt: timestamppb.New(s.spec.CreatedAt), Generation: s.status.Generation, Warm: s.status.Box != "",
+		SandboxId: s.spec.ID, TemplateId: s.spec.TemplateID, ArtifactId: s.spec.ArtifactID,
+		State: protoStates[s.state], Ip: s.status.Network.IP, Reason: s.reason, StepUs: steps,
+		Resources: protoResources(s.size()), CreatedAt: timestamppb.New(s.spec.CreatedAt),
+		Generation: s.status.Generation, Warm: s.status.Box != "",
 		NetworkRevision: s.status.NetworkRevision, Driver: s.spec.Driver,
 	}
 	if s.state == paused && s.awaited != "" { // The master must not conclude that the transition has failed.
@@ -51,7 +53,8 @@ func (s *Runner) Describe() *hostpb.Sandbox {
 		}
 	}
 	if k := s.status.Saved; k != nil {
-		m.KeptBytes, m.WithMemory = k.Bytes, k.WithMemory
+		m.KeptBytes = k.Bytes
+		m.WithMemory = k.WithMemory
 		if !s.reserved {
 			m.Ip = "" // another sandbox may have the address
 		}
@@ -79,7 +82,8 @@ func (s *Runner) Inspect(ctx context.Context) *hostpb.Sandbox {
 		return m
 	}
 	if s.state != running {
-		m.State, m.Reason = protoStates[s.state], s.reason
+		m.State = protoStates[s.state]
+		m.Reason = s.reason
 	} else if !s.status.Kernel.Alive() {
 		m.State = protoStates[exited]
 		_, m.Reason = exitCause(s, s.size().MemBytes)
@@ -136,10 +140,15 @@ func (s *Runner) stat(ctx context.Context) *hostpb.SandboxStats {
 	s.ledger.Lock()
 	e, reserved := s.entry(), s.reserved
 	// A start in progress changes these fields, so work on a copy.
-	s = &Runner{immutable: s.immutable, guarded: guarded{status: s.status}, startup: startup{boxID: s.boxID, box: runtime.Sandbox{ID: s.box.ID, Dir: s.box.Dir}, group: s.group}}
+	s = &Runner{
+		immutable: s.immutable, guarded: guarded{status: s.status}, startup: startup{
+			boxID: s.boxID, box: runtime.Sandbox{ID: s.box.ID, Dir: s.box.Dir}, group: s.group,
+		},
+	}
 	s.ledger.Unlock()
 	m := &hostpb.SandboxStats{
-		SandboxId: e.ID, At: timestamppb.New(time.Now()), MemLimitBytes: e.Resources.MemBytes, MilliCpuLimit: e.Resources.MilliCPU, DiskLimitBytes: e.Writable,
+		SandboxId: e.ID, At: timestamppb.New(time.Now()), MemLimitBytes: e.Resources.MemBytes,
+		MilliCpuLimit: e.Resources.MilliCPU, DiskLimitBytes: e.Writable,
 	}
 	if e.Saved != nil {
 		m.DiskBytes = e.Saved.Bytes
@@ -148,12 +157,17 @@ func (s *Runner) stat(ctx context.Context) *hostpb.SandboxStats {
 		return m
 	}
 	u, size := s.group.Usage(), s.footprint(supervisorTimeout)
-	m.CpuUs, m.MemBytes, m.Processes, m.OomKills = u.CPUMicros, size.memory, u.Processes, u.OOMKills
+	m.CpuUs = u.CPUMicros
+	m.MemBytes = size.memory
+	m.Processes = u.Processes
+	m.OomKills = u.OOMKills
 	m.MemBytes = min(m.MemBytes, m.MemLimitBytes) // cached files can fill the headroom of the cgroup
 	m.DiskBytes = size.files
 	if inside, known := s.usageInside(ctx, supervisorTimeout); known && inside.Processes > 0 {
-		m.MemBytes, m.DiskBytes = min(max(0, inside.MemBytes), m.MemLimitBytes), min(max(0, inside.DiskBytes), m.DiskLimitBytes)
-		m.Processes, m.OomKills = min(inside.Processes, maxPIDs), max(0, inside.OOMKills)
+		m.MemBytes = min(max(0, inside.MemBytes), m.MemLimitBytes)
+		m.DiskBytes = min(max(0, inside.DiskBytes), m.DiskLimitBytes)
+		m.Processes = min(inside.Processes, maxPIDs)
+		m.OomKills = max(0, inside.OOMKills)
 	} else {
 		m.OomKills += max(0, s.limitEvents(ctx, supervisorTimeout).OOMKills)
 	}

@@ -28,7 +28,10 @@ type savedUse struct {
 func (s *Runner) measureSaved() {
 	var use savedUse
 	var e journal.Entry
-	s.update(func() { use, e = s.savedUse, s.entry() })
+	s.update(func() {
+		use = s.savedUse
+		e = s.entry()
+	})
 	if e.Saved == nil {
 		return
 	}
@@ -70,7 +73,8 @@ func (c *Cubelet) unstall(ctx context.Context) {
 		if e, current, _ := s.observe(); current == running {
 			ctx, cancel := context.WithTimeout(ctx, supervisorTimeout)
 			before := d.Stalled(e.RuntimeID())
-			if d.Unstall(ctx, e.RuntimeID()); before == nil && d.Stalled(e.RuntimeID()) != nil {
+			d.Unstall(ctx, e.RuntimeID())
+			if before == nil && d.Stalled(e.RuntimeID()) != nil {
 				c.log.ErrorContext(ctx, "a sandbox is stopped until the disk has room for its writes", slog.String("sandbox_id", s.id))
 			}
 			cancel()
@@ -104,9 +108,10 @@ func (s *Runner) checkSavedMemory(k savedstate.State) error {
 	s.env.measureDisk()
 	if s.ledger.diskNow(s).LeftForMemory()+s.writtenBytes() < 0 {
 		return &fault.Error{
-			Code:    fault.DiskFull,
-			Message: fmt.Sprintf("sandbox %s: with memory, its saved state of %d MiB would take space in %s that is reserved for other sandboxes", s.id, k.Bytes>>20, s.env.dir),
-			Remedy:  "pause it with --memory=false, or free disk space",
+			Code: fault.DiskFull,
+			Message: fmt.Sprintf("sandbox %s: with memory, its saved state of %d MiB would take "+
+				"space in %s that is reserved for other sandboxes", s.id, k.Bytes>>20, s.env.dir),
+			Remedy: "pause it with --memory=false, or free disk space",
 		}
 	}
 	return nil

@@ -70,14 +70,15 @@ func (d *diskCache) sleeperTemplatesLocked() int64 {
 	return max(0, all-d.unneededTemplatesLocked())
 }
 
-// claimDisk implements images.Cache.ClaimDisk.
+// claimDisk frees that many more bytes of the disk for a download, from caches or from paused sandboxes.
 func (d *diskCache) claimDisk(ctx context.Context, bytes int64) error {
 	defer d.monitor.Publish() // The download reads its free space from there, and an eviction also frees the wake room.
 	need := room.Claim{Kind: room.Cache, Bytes: d.ledger.diskLeft(room.Cache) + bytes}
 	return d.ledger.claimBytes(ctx, diskNeed{Claim: need, what: "the download"})
 }
 
-// claimCache implements images.Cache.ClaimCache.
+// claimCache frees bytes within the limit of the template cache. If only paused sandboxes need the templates there, it
+// waits for their eviction first.
 func (d *diskCache) claimCache(ctx context.Context, bytes int64) bool {
 	need := diskNeed{Claim: room.Claim{Kind: room.Cache, Bytes: bytes}, inTemplateCache: true}
 	return d.ledger.claimBytes(ctx, need) == nil && d.reclaim(ctx, bytes)
@@ -85,7 +86,9 @@ func (d *diskCache) claimCache(ctx context.Context, bytes int64) bool {
 
 // settings configures the cache of on-demand templates.
 func (d *diskCache) settings() (images.Cache, error) {
-	cache := images.Cache{Limit: int64(d.env.cfg.Cubelet.TemplateCacheMiB) << 20, Reclaim: d.reclaim, ClaimDisk: d.claimDisk, ClaimCache: d.claimCache}
+	cache := images.Cache{
+		Limit: int64(d.env.cfg.Cubelet.TemplateCacheMiB) << 20, Reclaim: d.reclaim, ClaimDisk: d.claimDisk, ClaimCache: d.claimCache,
+	}
 	if cache.Limit == 0 {
 		size, err := diskspace.Size(d.env.dir)
 		if err != nil {
@@ -119,7 +122,7 @@ func (d *diskCache) reclaim(ctx context.Context, bytes int64) (again bool) {
 	}
 	d.ledger.Lock()
 	defer d.ledger.Unlock()
-	return d.ledger.busyArtifactsLocked()[id] || d.evictArtifactLocked(id) // a create may have come first
+	return d.ledger.busyArtifactsLocked()[id] || d.evictArtifactLocked(id) // A create may have come first.
 }
 
 // evictArtifactLocked evicts an artifact or volume version that is not busy. It returns false after an error.
@@ -129,7 +132,8 @@ func (d *diskCache) evictArtifactLocked(id string) bool {
 	}
 	evicted, err := d.env.images.Evict(id)
 	if err != nil {
-		d.env.log.ErrorContext(d.env.baseCtx, "failed to evict an artifact", slog.String("artifact_id", id), slog.String("error", err.Error()))
+		d.env.log.ErrorContext(d.env.baseCtx, "failed to evict an artifact",
+			slog.String("artifact_id", id), slog.String("error", err.Error()))
 	}
 	if evicted {
 		d.env.log.InfoContext(d.env.baseCtx, "evicted an artifact from the template cache", slog.String("artifact_id", id))

@@ -63,7 +63,8 @@ func openRunsc(env *environment, dir string) (runtime.Driver, error) {
 	}
 	d.Platform = env.cfg.Cubelet.RunscPlatform
 	if err := d.UseStore(runtimeStore(env.dir), room.MinFree); err != nil {
-		env.log.Warn("failed to keep a copy of runsc, which saved memory needs after an upgrade; the next start retries", slog.String("error", err.Error()))
+		env.log.Warn("failed to keep a copy of runsc, which saved memory needs after an upgrade; the next start retries",
+			slog.String("error", err.Error()))
 	}
 	if err := requireOldRuntime(env.cfg, d); err != nil {
 		return nil, err
@@ -119,9 +120,11 @@ func (env *environment) checkDriver(e journal.Entry) error {
 	l := env.cfg.Cubelet
 	switch can := env.capabilities(e.Driver); {
 	case !slices.Contains(l.Drivers, e.Driver):
-		return fault.New(fault.DriverMissing, "sandbox %s requires driver %.64q, but host %s offers %s", e.ID, e.Driver, l.NodeID, strings.Join(l.Drivers, ", "))
+		return fault.New(fault.DriverMissing, "sandbox %s requires driver %.64q, but host %s offers %s",
+			e.ID, e.Driver, l.NodeID, strings.Join(l.Drivers, ", "))
 	case len(e.HostMounts) > 0 && !can.HostMounts:
-		return fault.New(fault.Unsupported, "sandbox %s: driver %s cannot mount host directories: copy the files into the sandbox, or use another driver", e.ID, e.Driver)
+		return fault.New(fault.Unsupported,
+			"sandbox %s: driver %s cannot mount host directories: copy the files into the sandbox, or use another driver", e.ID, e.Driver)
 	case e.IdlePause > 0 && !can.IdlePause:
 		return can.Refuse("idle pauses")
 	case len(e.Volumes) > 0 && !can.Volumes:

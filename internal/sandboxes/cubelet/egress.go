@@ -38,7 +38,8 @@ func (c *Cubelet) openEgress(subnet netip.Prefix, ports []uint16, plane []netip.
 	if o.Exit, err = c.cfg.Outbound.Exit(); err != nil {
 		return err
 	}
-	if c.companyCA = o.Exit.CA; c.companyCA == nil && c.cfg.Cubelet.EgressCAFile == c.cfg.TemplateCenter.EgressCA {
+	c.companyCA = o.Exit.CA
+	if c.companyCA == nil && c.cfg.Cubelet.EgressCAFile == c.cfg.TemplateCenter.EgressCA {
 		c.companyCA = o.ExtraRoots // the operator wants both hosts and templates to trust it
 	}
 	c.hostNet = hostpolicy.Network{HostConf: c.cfg.Cubelet.ResolvConf, Upstream: netpolicy.UpstreamOf(o.Exit)}
@@ -48,7 +49,9 @@ func (c *Cubelet) openEgress(subnet netip.Prefix, ports []uint16, plane []netip.
 
 // attach gives the egress proxy and the egress log the policy of e.
 func (env *environment) attach(ctx context.Context, e journal.Entry) error {
-	return env.egress.Attach(ctx, egress.Sandbox{Network: e.Network, Dir: env.journal.Path(e.BoxID()), Policy: env.egressPolicies(e)[e.Network], Secrets: e.Secrets})
+	return env.egress.Attach(ctx, egress.Sandbox{
+		Network: e.Network, Dir: env.journal.Path(e.BoxID()), Policy: env.egressPolicies(e)[e.Network], Secrets: e.Secrets,
+	})
 }
 
 // permit opens the network of a sandbox that is starting.
@@ -120,7 +123,8 @@ func (s *Runner) installCA(ctx context.Context, ca []byte, fresh bool) error {
 	if err == nil {
 		s.trusted = ca
 	} else if !errors.Is(err, context.Canceled) {
-		s.env.log.WarnContext(ctx, "failed to install the egress proxy's CA in the sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.WarnContext(ctx, "failed to install the egress proxy's CA in the sandbox",
+			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 	return err
 }

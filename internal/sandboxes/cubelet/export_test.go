@@ -24,7 +24,7 @@ func (c *Cubelet) Revision() int64 { return c.Usage().GetRevision() }
 func (c *Cubelet) ExhaustRevisions() {
 	c.ledger.Lock()
 	defer c.ledger.Unlock()
-	c.ledger.revision.next = c.ledger.revision.limit - revisionSpare + 1
+	c.ledger.revision.next = c.ledger.revision.limit - revisionMargin + 1
 }
 
 // Warm returns the number of idle warm sandboxes.

@@ -45,9 +45,12 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	defer c.ledger.Unlock()
 	c.ledger.refreshDiskLocked()
 	return roleapi.HostRegisterRequest{
-		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(), Restore: restore,
-		Capacity: physical, Allocatable: c.ledger.allocatable, Version: c.version, Revision: c.ledger.revision.next, HostOrigin: c.originLocked(artifacts),
-		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true, EgressForms: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
+		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType,
+		Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(), Restore: restore,
+		Capacity: physical, Allocatable: c.ledger.allocatable, Version: c.version,
+		Revision: c.ledger.revision.next, HostOrigin: c.originLocked(artifacts),
+		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true,
+		EgressForms: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
 		MicroVMCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverMicroVM),
 		VolumeDrivers:       slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !can[name].Volumes }),
 		DriverCapabilities:  can, Guest: c.guests.Current(),
@@ -59,12 +62,16 @@ func (c *Cubelet) heartbeatRequest() (roleapi.HostStatusRequest, error) {
 	if err != nil {
 		return roleapi.HostStatusRequest{}, err
 	}
-	request := roleapi.HostStatusRequest{Ready: true, Artifacts: artifacts, HostUsage: sysstat.Usage(c.cfg.DataDir, c.dir, c.physical.MemBytes, c.cgroups.MemoryUsed)}
+	request := roleapi.HostStatusRequest{
+		Ready: true, Artifacts: artifacts, HostUsage: sysstat.Usage(c.cfg.DataDir, c.dir, c.physical.MemBytes, c.cgroups.MemoryUsed),
+	}
 	if problem := c.ledger.diskProblem(); problem != "" {
-		request.Ready, request.Reason = false, problem
+		request.Ready = false
+		request.Reason = problem
 	}
 	if err := c.nets.RulesError(); err != nil {
-		request.Ready, request.Reason = false, err.Error()
+		request.Ready = false
+		request.Reason = err.Error()
 	}
 	c.ledger.Lock()
 	defer c.ledger.Unlock()
@@ -72,11 +79,19 @@ func (c *Cubelet) heartbeatRequest() (roleapi.HostStatusRequest, error) {
 	request.Sleepers, request.DiskWanted = c.ledger.refreshDiskLocked()
 	c.ledger.markReportedLocked()
 	allocatable := c.ledger.allocatable
-	request.Revision, request.Allocated, request.Allocatable, request.QuotaRevision = c.ledger.revision.next, c.ledger.usedLocked(), &allocatable, c.ledger.quota.Revision
-	request.Creating, request.CreateLimit, request.MaxSandboxes = c.ledger.creatingLocked(), c.ledger.createLimit, allocatable.Slots
-	request.Secrets, request.HostOrigin = c.ledger.heldSecretsLocked(), c.originLocked(artifacts)
-	request.Idle, request.Disk = c.ledger.reportIdleLocked(), c.disk
-	request.Warm, request.KeepWarm = c.warm.countLocked(), c.cfg.Cubelet.Warm.Names()
+	request.Revision = c.ledger.revision.next
+	request.Allocated = c.ledger.usedLocked()
+	request.Allocatable = &allocatable
+	request.QuotaRevision = c.ledger.quota.Revision
+	request.Creating = c.ledger.creatingLocked()
+	request.CreateLimit = c.ledger.createLimit
+	request.MaxSandboxes = allocatable.Slots
+	request.Secrets = c.ledger.secretVersionsLocked()
+	request.HostOrigin = c.originLocked(artifacts)
+	request.Idle = c.ledger.reportIdleLocked()
+	request.Disk = c.disk
+	request.Warm = c.warm.countLocked()
+	request.KeepWarm = c.cfg.Cubelet.Warm.Names()
 	for _, s := range c.ledger.sandboxes {
 		if s.reserved {
 			request.Sandboxes++

@@ -52,7 +52,7 @@ func (s *Runner) isIdleLocked() bool {
 	return s.spec.IdlePause > 0 && s.state == running && s.idle.uses == 0 && s.idle.remaining() <= 0
 }
 
-// Use is WithLifetime for a user's call. No idle pause begins until cancel is called.
+// Use returns the context of a user's call, which ends with the sandbox. No idle pause begins until cancel is called.
 func (s *Runner) Use(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
 	ctx, end := s.WithLifetime(ctx)
 	if s.spec.IdlePause <= 0 {
@@ -156,7 +156,10 @@ var errInUseAgain = errors.New("it is in use again")
 func (s *Runner) rejectIdlePause(generation int64) error {
 	cause := fault.Wrap(fault.StateConflict, errInUseAgain, "sandbox %s", s.id)
 	s.opMu.Lock()
-	s.update(func() { s.status.Generation, s.status.Failed = generation, journal.NewFailure(generation, cause) })
+	s.update(func() {
+		s.status.Generation = generation
+		s.status.Failed = journal.NewFailure(generation, cause)
+	})
 	s.opMu.Unlock()
 	return errors.Join(cause, s.recordGeneration())
 }

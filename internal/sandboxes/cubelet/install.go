@@ -28,7 +28,7 @@ type install struct {
 	state   statelink.State
 
 	sandbox    *journal.Entry       // nil for other kinds
-	snapshot   *statestore.Snapshot // likewise
+	snapshot   *statestore.Snapshot // nil unless it is a snapshot
 	withMemory bool
 	damaged    *statestore.Source // what a repair is for
 
@@ -57,7 +57,10 @@ func (c *Cubelet) Install(ctx context.Context, link *statelink.Link, r *hostpb.S
 	}
 	defer c.heartbeatSoon()
 	defer end()
-	receiver := statefiles.Receiver{Link: link, State: state, Paths: in.paths, Store: c.images.StoreClient(), Related: in.related(), NamingKey: config.Secret(r.GetNamingKey())}
+	receiver := statefiles.Receiver{
+		Link: link, State: state, Paths: in.paths, Store: c.images.StoreClient(),
+		Related: in.related(), NamingKey: config.Secret(r.GetNamingKey()),
+	}
 	if err = receiver.Receive(ctx); err == nil {
 		err = in.commit(ctx)
 	}
@@ -87,7 +90,8 @@ func (in *install) related() (dirs []string) {
 	}
 	if s, err := c.Find(family); err == nil {
 		e, _, _ := s.observe()
-		if dirs = append(dirs, c.saved.Origin(e.BoxID())); e.Saved != nil {
+		dirs = append(dirs, c.saved.Origin(e.BoxID()))
+		if e.Saved != nil {
 			dirs = append(dirs, c.saved.Source(e.BoxID(), e.Saved).Path)
 		}
 	}
@@ -132,7 +136,7 @@ func (in *install) admitLocked(space *diskClaim) (work bool, _ error) {
 func (in *install) repeatsLocked() bool {
 	s := in.c.ledger.sandboxes[in.state.GetId()]
 	for _, id := range in.ids[1:] {
-		if same, _ := in.c.compareVolumeLocked(id, in.request.GetVolumeGenerations()[id]); !same { // planLocked reports the error
+		if same, _ := in.c.compareVolumeLocked(id, in.request.GetVolumeGenerations()[id]); !same { // planLocked reports any error.
 			return false
 		}
 	}
@@ -159,7 +163,7 @@ func (in *install) planLocked() (present []*hostpb.StateFile, _ error) {
 		if holder := in.c.ledger.volumeHolderLocked(id); holder != "" && holder != in.state.GetId() && (!same || in.sandbox != nil) {
 			return nil, in.c.ledger.checkVolumeFreeLocked(id)
 		}
-		if same { // it may have newer writes
+		if same { // The host's own data may have newer writes.
 			present = append(present, f)
 		} else {
 			in.bytes += max(data, size-in.c.ledger.volumeSizes[id])
@@ -190,7 +194,8 @@ func (in *install) checkArtifact() error {
 	case have == "":
 		return fault.New(fault.ArtifactNotFound, "artifact %s on host %s", in.artifact, in.c.cfg.Cubelet.NodeID)
 	case in.withMemory && want != "" && have != want:
-		return fault.New(fault.MemoryIncompatible, "artifact %s was rebuilt with other content after %s was saved", in.artifact, in.state.GetId())
+		return fault.New(fault.MemoryIncompatible, "artifact %s was rebuilt with other content after %s was saved",
+			in.artifact, in.state.GetId())
 	}
 	return nil
 }
@@ -223,7 +228,7 @@ func (in *install) commitSandbox(ctx context.Context, e journal.Entry) error {
 		func() error { return c.dropSandbox(ctx, e.ID, e.Generation) },
 		in.commitVolumes,
 		func() error { return point(ctx, "cubelet.install.volumes") },
-		func() error { return c.journal.Remove(e.ID) }, // recovery keeps a box whose entry is unreadable
+		func() error { return c.journal.Remove(e.ID) }, // Recovery keeps a box whose entry is unreadable.
 		func() error { return os.Rename(box, c.journal.Path(e.ID)) },
 	} {
 		if err := step(); err != nil {

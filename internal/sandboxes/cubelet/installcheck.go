@@ -68,18 +68,24 @@ func (in *install) parseSandbox() error {
 		return in.errInvalid("it has no name or no saved state")
 	}
 	e = e.Portable()
-	e.Generation, e.Installed = in.request.GetGeneration(), in.request.GetName()
+	e.Generation = in.request.GetGeneration()
+	e.Installed = in.request.GetName()
 	if in.request.GetFilesOnly() {
-		in.withMemory, e.Saved.WithMemory, e.Saved.Runtime, e.Saved.Guest = false, false, "", ""
+		in.withMemory = false
+		e.Saved.WithMemory = false
+		e.Saved.Runtime = ""
+		e.Saved.Guest = ""
 	}
 	for _, m := range e.Volumes {
 		in.ids = append(in.ids, m.ID)
 	}
-	in.sandbox, in.versions = &e, e.ReadOnlyVolumes
+	in.sandbox = &e
+	in.versions = e.ReadOnlyVolumes
 	if err := hostpolicy.CheckReadOnlyVolumes(e.ReadOnlyVolumes, e.HostMounts, e.Volumes); err != nil {
 		return err
 	}
-	return cmp.Or(in.checkSpec(e.Spec), in.c.checkDriver(e), hostpolicy.Recheck(in.c.cfg.Cubelet, e.Driver, e.Privileges, e.HostMounts, e.Volumes))
+	return cmp.Or(in.checkSpec(e.Spec), in.c.checkDriver(e),
+		hostpolicy.Recheck(in.c.cfg.Cubelet, e.Driver, e.Privileges, e.HostMounts, e.Volumes))
 }
 
 // parseSnapshot leaves the host's rules to the creates that use the snapshot.
@@ -113,7 +119,8 @@ func (in *install) parseFiles(volumes []string) error {
 		case id != "" && in.request.GetVolumeGenerations()[id] < 1:
 			return in.errInvalid("the request has no generation for volume " + id)
 		case id != "":
-			found, in.paths[f] = append(found, id), in.c.volumes.DraftPath()
+			found = append(found, id)
+			in.paths[f] = in.c.volumes.DraftPath()
 		case in.sandbox != nil && slices.Contains(logFiles, path):
 			in.paths[f] = filepath.Join(in.draft, in.sandbox.ID, path)
 		case !savedstate.IsData(path):

@@ -18,7 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
-// ledger knows what holds the host's capacity, and decides whether more fits. It starts and removes nothing.
+// ledger knows what uses the host's capacity, and decides whether more fits. It starts and removes nothing.
 //
 // Its lock is the host's lock. That also guards the state of every Runner, the warm pools and the startup
 // checkpoints, so that one critical section admits a create, claims a warm sandbox and references a snapshot.
@@ -31,7 +31,7 @@ type ledger struct {
 
 	heartbeatSoon func()
 
-	minFreePercent int64 // of the disk
+	minFreePercent int64 // the share of the disk that must stay free
 
 	sandboxes      map[string]*Runner
 	pooled         map[string]*Runner // the members of the warm pools, by box ID
@@ -39,14 +39,14 @@ type ledger struct {
 	transfers      []*transfer
 	snapshots      statestore.Snapshots
 	volumeSizes    map[string]int64 // by ID, including those that a create has reserved
-	volumesWritten int64            // as last measured
-	versions       volume.Cache     // of read-only volumes
-	warmArtifacts  map[string]bool  // of the templates that cubelet.warm names
+	volumesWritten int64            // the bytes that volumes have written, as last measured
+	versions       volume.Cache     // the cached versions of read-only volumes
+	warmArtifacts  map[string]bool  // the images of the templates that cubelet.warm names
 	tombstones     tombstones
 	rescheduled    tombstones // sandboxes whose create went to another host
 
-	reservesSaved bool         // a paused sandbox reserves only its saved state
-	claims        []*diskClaim // that lack disk space, the oldest first
+	reservesSaved bool         // A paused sandbox reserves only its saved state.
+	claims        []*diskClaim // the claims that lack disk space, the oldest first
 
 	defaultAllocatable host.Resources // from the machine and the configuration
 	quota              host.Quota     // the operator's override
@@ -85,13 +85,15 @@ func (l *ledger) checkAdmissionLocked(e journal.Entry) error {
 		return fault.New(fault.DataDirUnusable, "host %s cannot write its revision counter to %s", l.nodeID, l.revision.path)
 	}
 	need, free := e.Resources, l.freeLocked()
-	need.DiskBytes, free.DiskBytes = 0, max(0, free.DiskBytes)
+	need.DiskBytes = 0
+	free.DiskBytes = max(0, free.DiskBytes)
 	if !need.Fits(free) {
 		return l.withUsageLocked(fault.New(fault.InsufficientCapacity, "sandbox %s requests %s; host %s has %s free of %s",
 			e.ID, formatResources(e.Resources), l.nodeID, formatResources(free), formatResources(l.allocatable)))
 	}
 	if limit := l.createLimit; limit > 0 && l.creatingLocked() >= limit {
-		return l.withUsageLocked(fault.New(fault.HostBusy, "sandbox %s: host %s has reached its limit of %d concurrent creates", e.ID, l.nodeID, limit))
+		return l.withUsageLocked(fault.New(fault.HostBusy, "sandbox %s: host %s has reached its limit of %d concurrent creates",
+			e.ID, l.nodeID, limit))
 	}
 	return nil
 }
@@ -138,20 +140,24 @@ func (l *ledger) bumpRevisionLocked() { l.revision.next++ }
 
 func (l *ledger) usageLocked() *hostpb.HostTruth {
 	sleepers, wanted := l.refreshDiskLocked()
-	t := &hostpb.HostTruth{Revision: l.revision.next, Allocated: protoResources(l.usedLocked()), Allocatable: protoResources(l.allocatable), Creating: int32(l.creatingLocked())}
+	t := &hostpb.HostTruth{
+		Revision: l.revision.next, Allocated: protoResources(l.usedLocked()),
+		Allocatable: protoResources(l.allocatable), Creating: int32(l.creatingLocked()),
+	}
 	for _, s := range l.sandboxes {
 		if s.reserved {
 			t.Sandboxes++
 		}
 	}
-	t.DiskWanted, t.AwaitsEvictions = wanted, true
+	t.DiskWanted = wanted
+	t.AwaitsEvictions = true
 	if sleepers != (host.Sleepers{}) {
 		t.Sleepers = &hostpb.Sleepers{WakeRoom: sleepers.WakeRoom, Bytes: sleepers.Bytes, Excess: sleepers.Excess, Margin: sleepers.Margin}
 	}
 	return t
 }
 
-// replaceLocked makes n the current runner of the sandbox. Holders of s reach it through s.next.
+// replaceLocked makes n the current runner of the sandbox. Code that still has s reaches n through s.next.
 func (l *ledger) replaceLocked(s, n *Runner) {
 	s.next = n
 	l.sandboxes[s.id] = n
@@ -177,12 +183,12 @@ func (l *ledger) countSandboxesLocked() (active, saved int) {
 	return active, saved
 }
 
-// holdsResources reports whether any sandbox holds more than disk space.
-func (l *ledger) holdsResources() bool {
+// usesResources reports whether any sandbox uses more than disk space.
+func (l *ledger) usesResources() bool {
 	return slices.ContainsFunc(l.runners(), func(s *Runner) bool { return !s.pausedAndReleased() })
 }
 
-// inUse returns the boxes and networks of sandboxes that hold resources, including those whose
+// inUse returns the boxes and networks of sandboxes that use resources, including those whose
 // removal is in progress.
 func (l *ledger) inUse() (ids map[string]bool, nets []network.Network) {
 	l.Lock()
@@ -190,22 +196,23 @@ func (l *ledger) inUse() (ids map[string]bool, nets []network.Network) {
 	ids = map[string]bool{}
 	for _, s := range l.sandboxes {
 		if s.reserved {
-			ids[s.boxID], ids[s.box.ID] = true, true
+			ids[s.boxID] = true
+			ids[s.box.ID] = true
 			nets = append(nets, s.status.Network)
 		}
 	}
 	return ids, nets
 }
 
-// heldSecretsLocked returns roleapi.HostStatusRequest.Secrets.
-func (l *ledger) heldSecretsLocked() map[string]int64 {
-	held := map[string]int64{}
+// secretVersionsLocked returns, by sandbox ID, the version of the secrets that each running sandbox has.
+func (l *ledger) secretVersionsLocked() map[string]int64 {
+	versions := map[string]int64{}
 	for _, s := range l.sandboxes {
 		if s.state == running && s.status.Injects() {
-			held[s.id] = s.spec.Secrets.Current().GetVersion()
+			versions[s.id] = s.spec.Secrets.Current().GetVersion()
 		}
 	}
-	return held
+	return versions
 }
 
 func (l *ledger) sharesPreloadLocked(s *Runner) bool {

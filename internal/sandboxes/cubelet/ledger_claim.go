@@ -37,9 +37,9 @@ type diskNeed struct {
 type diskClaim struct {
 	diskNeed
 	ledger   *ledger
-	verdict  room.Verdict // of the last check
-	failed   bool         // the last check has failed, and claim has not seen that yet
-	reported bool         // a heartbeat has told the master that it waits
+	verdict  room.Verdict // the result of the last check
+	failed   bool         // The last check has failed, and claim has not seen that yet.
+	reported bool         // A heartbeat has told the master that it waits.
 	stay     string       // why it no longer waits for evictions
 }
 
@@ -232,7 +232,7 @@ func (l *ledger) applyEvictionAnswer(answer roleapi.HostStatusAnswer) {
 	}
 }
 
-// claimBytes is claim for an operation that reserves nothing, and only writes.
+// claimBytes returns once the disk has the space of d. It reserves nothing, and so suits an operation that only writes.
 func (l *ledger) claimBytes(ctx context.Context, d diskNeed) error {
 	return l.claim(ctx, func(c *diskClaim) error { return c.check(d) })
 }

@@ -15,8 +15,8 @@ func (s *Runner) asleepLocked() bool {
 	return s.state == paused && !s.reserved && s.status.Saved != nil && s.awaited == ""
 }
 
-// diskLocked combines the current free space with the last measurements. It leaves out the future
-// needs of the sandbox without, which may be nil.
+// diskLocked returns the disk's account, from its current free space and the last measurements of what is on it.
+// If without is not nil, that sandbox counts only with what it has written so far.
 func (l *ledger) diskLocked(without *Runner) room.Account {
 	free, _ := diskspace.Available(l.dir) // The heartbeat reports a failure.
 	floor := l.diskFloor()
@@ -57,7 +57,8 @@ func (l *ledger) diskLocked(without *Runner) room.Account {
 	return a
 }
 
-// obtainableDiskLocked is diskLocked with the space of the caches, which takes longer to count.
+// obtainableDiskLocked returns the disk's account, including the space that dropping caches would free. That part takes
+// longer to count, so diskLocked leaves it out.
 func (l *ledger) obtainableDiskLocked() room.Account {
 	a := l.diskLocked(nil)
 	a.Cached = l.cache.droppableLocked()
@@ -76,7 +77,8 @@ func (l *ledger) refreshDiskLocked() (sleepers host.Sleepers, wanted int64) {
 	if !l.reservesSaved {
 		return host.Sleepers{}, 0
 	}
-	sleepers, wanted = offer.Sleepers, l.wantedLocked(a)
+	sleepers = offer.Sleepers
+	wanted = l.wantedLocked(a)
 	sleepers.Excess = max(sleepers.Excess, wanted) // A master of 0.5.0 reads only this.
 	return sleepers, wanted
 }
@@ -86,7 +88,7 @@ func (l *ledger) diskFloor() int64 {
 	if l.minFreePercent == 0 {
 		return 0
 	}
-	size, _ := diskspace.Size(l.dir) // the heartbeat reports a failure
+	size, _ := diskspace.Size(l.dir) // The heartbeat reports a failure.
 	return size / 100 * l.minFreePercent
 }
 
@@ -124,7 +126,7 @@ func (l *ledger) incomingLocked() (bytes int64) {
 	return bytes
 }
 
-// checkResumeSpace returns fault.DiskFull unless the disk can hold the saved files of s once more.
+// checkResumeSpace returns fault.DiskFull unless the disk has room for the saved files of s once more.
 // Their space is reserved, but other programs may have taken it.
 func (l *ledger) checkResumeSpace(s *Runner) error {
 	if problem := diskbudget.Problem(l.dir, room.HostReserve/2+min(s.status.Saved.Bytes, s.spec.Writable)); problem != "" {

@@ -39,7 +39,8 @@ func (c *Cubelet) warnAboutFirewalls(ctx context.Context) {
 	}
 	if len(blocks) > 0 {
 		c.log.WarnContext(ctx, "the host's firewall drops sandbox traffic; run the commands as root to let it pass",
-			slog.String("found", firewallcheck.Describe(blocks)), slog.String("commands", strings.Join(firewallcheck.Commands(blocks), " && ")))
+			slog.String("found", firewallcheck.Describe(blocks)),
+			slog.String("commands", strings.Join(firewallcheck.Commands(blocks), " && ")))
 	}
 }
 

@@ -22,7 +22,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
-// markFile holds the host's mark. Backups leave it out, so a restored host fits a database of any age.
+// markFile contains the host's mark. Backups leave it out, so a restored host fits a database of any age.
 const markFile = host.MarkFile
 
 // finalizedFile exists while the master reports that the upgrade is finalized.
@@ -51,7 +51,8 @@ func openOrigin(dir, claimID string) (origin, error) {
 	if json.NewDecoder(bytes.NewReader(b)).Decode(&o.mark) != nil {
 		o.mark = host.Mark{} // the master then goes by its own records of the host
 	}
-	directory, boot := sha256.Sum256(fmt.Appendln(nil, claimID, st.Ino)), sha256.Sum256(fmt.Appendln(nil, runtime.BootID(), st.Dev))
+	directory := sha256.Sum256(fmt.Appendln(nil, claimID, st.Ino))
+	boot := sha256.Sum256(fmt.Appendln(nil, runtime.BootID(), st.Dev))
 	o.machine = host.Machine(fmt.Sprintf("%x/%x", directory[:10], boot[:10]))
 	return o, nil
 }
@@ -87,7 +88,8 @@ func (c *Cubelet) originLocked(artifacts []string) roleapi.HostOrigin {
 // applyMark stores the mark in a master's response, or logs why there is none.
 func (c *Cubelet) applyMark(ctx context.Context, answer roleapi.HostMarkAnswer) {
 	if path := filepath.Join(c.dir, finalizedFile); c.finalized.Swap(answer.Finalized) != answer.Finalized {
-		if removeDraft(path); answer.Finalized {
+		removeDraft(path)
+		if answer.Finalized {
 			_ = os.WriteFile(path, nil, 0o600) // without it, the first saves after a restart are only larger
 		}
 	}
@@ -96,7 +98,9 @@ func (c *Cubelet) applyMark(ctx context.Context, answer roleapi.HostMarkAnswer) 
 	if answer.Suspended != "" && answer.Suspended != o.suspended {
 		c.log.WarnContext(ctx, "the master's database does not match this host", slog.String("error", answer.Suspended))
 	}
-	if o.suspended, o.compared = answer.Suspended, answer.ComparedUS; answer.Mark.Installation == "" {
+	o.suspended = answer.Suspended
+	o.compared = answer.ComparedUS
+	if answer.Mark.Installation == "" {
 		return
 	}
 	err := o.store(answer.Mark)

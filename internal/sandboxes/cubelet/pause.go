@@ -34,7 +34,9 @@ func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMe
 	case inUse:
 		c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return s.rejectIdlePause(generation) })
 	case saving:
-		c.runTransition(ctx, s, t, saveTimeout+s.transferTime(), func(ctx context.Context) error { return s.pause(ctx, generation, withMemory, reason) })
+		c.runTransition(ctx, s, t, saveTimeout+s.transferTime(), func(ctx context.Context) error {
+			return s.pause(ctx, generation, withMemory, reason)
+		})
 	case owner:
 		c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return s.recordGeneration() })
 	}
@@ -53,7 +55,8 @@ func (s *Runner) pause(ctx context.Context, generation int64, withMemory bool, r
 	if err != nil {
 		return err
 	}
-	s.env.log.InfoContext(ctx, "sandbox paused", slog.String("sandbox_id", s.id), slog.Int64("generation", generation), slog.String("reason", reason))
+	s.env.log.InfoContext(ctx, "sandbox paused", slog.String("sandbox_id", s.id),
+		slog.Int64("generation", generation), slog.String("reason", reason))
 	s.releasePaused()
 	if damage != nil {
 		return fault.Wrap(fault.MemoryImageDamaged, damage, "sandbox %s is paused, but can be resumed only with --files-only", s.id)
@@ -89,7 +92,10 @@ func (s *Runner) saveAndPause(ctx context.Context, generation int64, withMemory 
 		return err
 	}
 	// Anything the guest does after this point is discarded, and calls to it are canceled.
-	if err := s.updateStatus(func(e *journal.Status) { e.Phase, e.Saved = journal.Paused, &saved }); err != nil {
+	if err := s.updateStatus(func(e *journal.Status) {
+		e.Phase = journal.Paused
+		e.Saved = &saved
+	}); err != nil {
 		return err
 	}
 	s.ledger.Lock()
@@ -106,7 +112,11 @@ func (s *Runner) saveAndPause(ctx context.Context, generation int64, withMemory 
 // removed.
 func (s *Runner) revertToRunning(ctx context.Context, generation int64, cause error) error {
 	errs := []error{cause}
-	err := s.updateStatus(func(e *journal.Status) { e.Phase, e.Saved, e.Failed = "", nil, journal.NewFailure(generation, cause) })
+	err := s.updateStatus(func(e *journal.Status) {
+		e.Phase = ""
+		e.Saved = nil
+		e.Failed = journal.NewFailure(generation, cause)
+	})
 	if errors.Is(err, errDeleted) {
 		return cause
 	}
@@ -114,7 +124,9 @@ func (s *Runner) revertToRunning(ctx context.Context, generation int64, cause er
 		// The journal still shows the transition in progress. Recovery reverts that too if the
 		// sandbox is alive.
 		s.update(func() {
-			s.status.Phase, s.status.Saved, s.status.Failed = "", nil, journal.NewFailure(generation, cause)
+			s.status.Phase = ""
+			s.status.Saved = nil
+			s.status.Failed = journal.NewFailure(generation, cause)
 		})
 	}
 	errs = append(errs, err, s.thaw(ctx), s.env.saved.Prune(s.boxID, ""))
@@ -178,6 +190,7 @@ func (s *Runner) checkReleasedLocked() error {
 // pruneSaved removes the saved states of s other than keep. A failure only costs disk space.
 func (s *Runner) pruneSaved(ctx context.Context, keep string) {
 	if err := s.env.saved.Prune(s.boxID, keep); err != nil {
-		s.env.log.WarnContext(ctx, "failed to remove old saved state; the next transition will retry", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.WarnContext(ctx, "failed to remove old saved state; the next transition will retry",
+			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 }

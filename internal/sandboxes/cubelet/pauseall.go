@@ -42,16 +42,19 @@ func (c *Cubelet) pauseAll() {
 	memory := map[string]int64{}
 	for _, s := range all {
 		size := s.footprintIfRunning()
-		budget.Needs[s.id], memory[s.id] = size.files, size.image()
+		budget.Needs[s.id] = size.files
+		memory[s.id] = size.image()
 	}
 	for _, s := range all {
 		group.Go(func() error {
 			defer budget.Done(s.id)
-			if s.can.SavesMemory && time.Since(began) < pauseAllMemoryTime && budget.Add(s.id, memory[s.id]) && c.pauseForStop(ctx, s.id, true) == nil {
+			if s.can.SavesMemory && time.Since(began) < pauseAllMemoryTime &&
+				budget.Add(s.id, memory[s.id]) && c.pauseForStop(ctx, s.id, true) == nil {
 				return nil
 			}
 			if err := c.pauseForStop(ctx, s.id, false); err != nil {
-				c.log.ErrorContext(ctx, "failed to pause a sandbox at shutdown; it will not survive a reboot", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+				c.log.ErrorContext(ctx, "failed to pause a sandbox at shutdown; it will not survive a reboot",
+					slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 			}
 			return nil
 		})
@@ -68,7 +71,9 @@ func (s *Runner) footprintIfRunning() footprint {
 		return footprint{}
 	}
 	view := &Runner{immutable: s.immutable, guarded: s.guarded}
-	view.spec, view.box, view.group = s.currentSpec(), s.box, s.group
+	view.spec = s.currentSpec()
+	view.box = s.box
+	view.group = s.group
 	s.ledger.Unlock()
 	return view.footprint(0)
 }
@@ -97,7 +102,9 @@ func (c *Cubelet) pauseUnasked(ctx context.Context, id string, withMemory bool, 
 		s.reason = reason
 		c.ledger.Unlock()
 		deadline, _ := ctx.Deadline()
-		c.runTransition(ctx, s, t, time.Until(deadline), func(ctx context.Context) error { return s.pause(ctx, t.generation, withMemory, reason) })
+		c.runTransition(ctx, s, t, time.Until(deadline), func(ctx context.Context) error {
+			return s.pause(ctx, t.generation, withMemory, reason)
+		})
 		return t.wait(ctx)
 	}
 	return ctx.Err()

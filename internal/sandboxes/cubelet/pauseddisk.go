@@ -39,6 +39,7 @@ func (c *Cubelet) applyPausedDisk(ctx context.Context, value host.PausedDisk) {
 		err = os.WriteFile(path, nil, 0o600)
 	}
 	if err != nil {
-		c.log.WarnContext(ctx, "failed to store master.paused_disk; after a restart, it applies from the first heartbeat", slog.String("error", err.Error()))
+		c.log.WarnContext(ctx, "failed to store master.paused_disk; after a restart, it applies from the first heartbeat",
+			slog.String("error", err.Error()))
 	}
 }

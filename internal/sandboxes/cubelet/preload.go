@@ -17,7 +17,8 @@ const preloadInput = "/.paddock/preload"
 func (c *Cubelet) Preload(ctx context.Context, id string, input io.Reader, onlyIfShared bool) error {
 	var done <-chan error
 	c.ledger.Lock()
-	if s, ok := c.ledger.sandboxes[id]; ok && (!onlyIfShared || c.ledger.sharesPreloadLocked(s)) && c.checkpoints.WantPreloadLocked(s.entry(), s.source) {
+	s, ok := c.ledger.sandboxes[id]
+	if ok && (!onlyIfShared || c.ledger.sharesPreloadLocked(s)) && c.checkpoints.WantPreloadLocked(s.entry(), s.source) {
 		done = c.beginCheckpointLocked(s.entry(), func(ctx context.Context, w *Runner) error {
 			if _, err := w.guest.WriteFile(ctx, &hostpb.WriteFileTarget{Path: preloadInput}, "", input); err != nil {
 				return err

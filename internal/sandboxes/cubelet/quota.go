@@ -26,7 +26,8 @@ func (l *ledger) openQuota() error {
 		return fault.Wrap(fault.DataDirUnusable, err, "quota")
 	default:
 		if err := json.Unmarshal(b, &l.quota); err != nil {
-			return fault.New(fault.DataDirUnusable, "%s is not a valid quota file: remove it, and the master will send the quota again", l.quotaFile())
+			return fault.New(fault.DataDirUnusable, "%s is not a valid quota file: remove it, and the master will send the quota again",
+				l.quotaFile())
 		}
 	}
 	l.applyQuotaLocked()
@@ -53,7 +54,8 @@ func (c *Cubelet) updateQuota(ctx context.Context, q host.Quota) {
 		err = durable.Replace(c.ledger.quotaFile(), b)
 	}
 	if err != nil {
-		c.log.ErrorContext(ctx, "failed to store the quota; keeping the previous one", slog.Int64("quota_revision", q.Revision), slog.String("error", err.Error()))
+		c.log.ErrorContext(ctx, "failed to store the quota; keeping the previous one",
+			slog.Int64("quota_revision", q.Revision), slog.String("error", err.Error()))
 		return
 	}
 	c.ledger.Lock()

@@ -116,12 +116,13 @@ func (s *Runner) recoverFromJournal(ctx context.Context) {
 		})
 		awaitCleanup(dead)
 	default:
-		s.reserved, s.reason = false, s.status.Reason
+		s.reserved = false
+		s.reason = s.status.Reason
 		s.register(onExit)
 	}
 }
 
-// recoverPaused registers a paused sandbox and releases any resources that it still holds.
+// recoverPaused registers a paused sandbox and releases any resources that it still uses.
 func (s *Runner) recoverPaused() {
 	s.reason = s.status.Reason
 	s.cancelAlive()
@@ -142,26 +143,31 @@ func (s *Runner) adopt(ctx context.Context) bool {
 		return false
 	}
 	if err := s.env.attach(ctx, e); err != nil {
-		s.env.log.ErrorContext(ctx, "a sandbox has no HTTP and HTTPS until a retry connects it to the egress proxy", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.ErrorContext(ctx, "a sandbox has no HTTP and HTTPS until a retry connects it to the egress proxy",
+			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 	if err := s.thaw(ctx); err != nil {
-		s.env.log.ErrorContext(ctx, "killed a sandbox that an interrupted save left frozen", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.ErrorContext(ctx, "killed a sandbox that an interrupted save left frozen",
+			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 		return false
 	}
 	timeoutCtx, cancel := context.WithTimeout(ctx, adoptTimeout)
 	defer cancel()
 	if err := s.awaitGuest(timeoutCtx); err != nil {
-		s.env.log.WarnContext(ctx, "the guest of a running sandbox is not responding yet", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.WarnContext(ctx, "the guest of a running sandbox is not responding yet",
+			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 	if _, err := s.env.mounts.Acquire(e.ArtifactID, s.env.images.Path(e.ArtifactID)); err != nil {
-		s.env.log.WarnContext(ctx, "failed to mount the template of a running sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.WarnContext(ctx, "failed to mount the template of a running sandbox",
+			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 		return false
 	}
 	s.pruneSaved(ctx, "")
 	if s.can.FasterOnOneCore && fitsOneCore(e) {
 		s.logPinFailure(ctx, s.env.cores.Adopt(s.box.ID, s.group, e.Kernel.PID))
 	}
-	s.mounted, s.steps = true, e.Steps
+	s.mounted = true
+	s.steps = e.Steps
 	if s.steps == nil {
 		s.steps = map[string]time.Duration{}
 	}
@@ -176,7 +182,7 @@ func (c *Cubelet) sweepOrphans(ctx context.Context) error {
 	defer cancel()
 	boxes, nets := c.ledger.inUse()
 	keep := func(box string) bool { return boxes[box] }
-	// Kill the processes first, as release does. The cgroup also holds those that no driver knows.
+	// Kill the processes first, as release does. The cgroup also contains those that no driver knows.
 	groups, err := c.cgroups.List()
 	errs := []error{err}
 	for _, id := range slices.DeleteFunc(groups, keep) {

@@ -37,7 +37,8 @@ func (in *install) pausedLocked() (*Runner, error) {
 	s := in.c.ledger.sandboxes[in.state.GetId()]
 	if s == nil || in.sandbox == nil || s.state != paused || s.status.Saved.WithMemory != in.withMemory ||
 		s.status.Generation < in.state.GetGeneration() || s.status.Generation > in.request.GetGeneration() {
-		return nil, fault.New(fault.StateConflict, "host %s does not have %s in the state of its copy", in.c.cfg.Cubelet.NodeID, in.state.GetId())
+		return nil, fault.New(fault.StateConflict, "host %s does not have %s in the state of its copy",
+			in.c.cfg.Cubelet.NodeID, in.state.GetId())
 	}
 	return s, nil
 }
@@ -85,6 +86,7 @@ func (in *install) replacePaused() error {
 	if err := savedstate.Replace(in.damaged.Path, staged, in.stateDraft()); err != nil {
 		return err
 	}
-	saved.RolledBack, s.status.Saved = s.status.Saved.RolledBack, saved
+	saved.RolledBack = s.status.Saved.RolledBack
+	s.status.Saved = saved
 	return c.journal.Put(s.entry()) // also syncs the directory
 }

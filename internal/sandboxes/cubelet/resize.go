@@ -32,8 +32,9 @@ func (c *Cubelet) Resize(ctx context.Context, id string, milliCPU, memBytes int6
 	return c.reconfigure(id, func(s *Runner) error {
 		if !s.can.Grows {
 			return &fault.Error{
-				Code: fault.Unsupported, Message: "driver " + s.spec.Driver + " of host " + c.cfg.Cubelet.NodeID + " cannot resize a running sandbox",
-				Remedy: "create a larger sandbox, or use the driver runsc with Paddock's build of gVisor",
+				Code:    fault.Unsupported,
+				Message: "driver " + s.spec.Driver + " of host " + c.cfg.Cubelet.NodeID + " cannot resize a running sandbox",
+				Remedy:  "create a larger sandbox, or use the driver runsc with Paddock's build of gVisor",
 			}
 		}
 		ctx, cancel := context.WithTimeout(ctx, enforcerTimeout)
@@ -72,7 +73,8 @@ func (c *Cubelet) admitResize(s *Runner, milliCPU, memBytes int64) (e journal.En
 	case c.ledger.closing:
 		return e, fault.New(fault.HostUnreachable, "host %s is shutting down", c.ledger.nodeID)
 	case !more.Fits(free):
-		return e, fault.New(fault.InsufficientCapacity, "sandbox %s needs another %dm CPU and %d MiB of memory; host %s has %dm and %d MiB free",
+		return e, fault.New(fault.InsufficientCapacity,
+			"sandbox %s needs another %dm CPU and %d MiB of memory; host %s has %dm and %d MiB free",
 			s.id, more.MilliCPU, more.MemBytes>>20, c.ledger.nodeID, free.MilliCPU, free.MemBytes>>20)
 	}
 	s.setSizeLocked(size.Add(more))
@@ -89,7 +91,10 @@ func (s *Runner) setSizeLocked(size host.Resources) {
 func (s *Runner) commitResize(ctx context.Context, e journal.Entry) error {
 	// A runtime without limits may have started the sandbox, and a stalled one would not apply them.
 	if _, err := s.driver.LimitEvents(ctx, s.box.ID); err != nil {
-		return &fault.Error{Code: fault.RuntimeFailed, Message: "the kernel of sandbox " + s.id + " does not accept new limits", Cause: err, Remedy: "try again, or pause and resume the sandbox first"}
+		return &fault.Error{
+			Code: fault.RuntimeFailed, Message: "the kernel of sandbox " + s.id + " does not accept new limits",
+			Cause: err, Remedy: "try again, or pause and resume the sandbox first",
+		}
 	}
 	if !fitsOneCore(e) { // a restarted cubelet would not know that a sandbox of this size is pinned
 		if err := s.env.cores.Unpin(s.box.ID); err != nil {

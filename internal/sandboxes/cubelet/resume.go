@@ -90,7 +90,10 @@ func (s *Runner) restore(ctx context.Context) error {
 		return err
 	}
 	s.keepLastPause()
-	s.update(func() { s.status.Phase, s.status.Saved = "", nil })
+	s.update(func() {
+		s.status.Phase = ""
+		s.status.Saved = nil
+	})
 	if err := s.activate(ctx); err != nil {
 		return err
 	}
@@ -102,8 +105,13 @@ func (s *Runner) restore(ctx context.Context) error {
 func (s *Runner) revertToPaused(ctx context.Context, n *Runner, cause error) error {
 	s.ledger.Lock()
 	e := s.entry() // n may have cleared its saved state
-	e.Generation, e.Failed, e.Phase = n.status.Generation, journal.NewFailure(n.status.Generation, cause), journal.Paused
-	e.Runtime, e.Network, e.Released, e.Kernel = n.status.Runtime, n.status.Network, n.status.Released, n.status.Kernel
+	e.Generation = n.status.Generation
+	e.Failed = journal.NewFailure(n.status.Generation, cause)
+	e.Phase = journal.Paused
+	e.Runtime = n.status.Runtime
+	e.Network = n.status.Network
+	e.Released = n.status.Released
+	e.Kernel = n.status.Kernel
 	n.status = e.Status
 	s.ledger.Unlock()
 	n.retry("failed to release the resources of a failed resume", func(ctx context.Context) error {
@@ -114,7 +122,8 @@ func (s *Runner) revertToPaused(ctx context.Context, n *Runner, cause error) err
 		if !ok {
 			return err
 		}
-		if e.Released = current.Released; err == nil {
+		e.Released = current.Released
+		if err == nil {
 			e.Kernel = runtime.Process{}
 		}
 		return errors.Join(err, s.env.journal.Put(e)) // even after a failure, the next start must find the saved state
@@ -127,7 +136,9 @@ func (s *Runner) revertToPaused(ctx context.Context, n *Runner, cause error) err
 	}
 	reverted := s.env.newRunner(e, n.state)
 	reverted.stepLocked(onStartFailed)
-	reverted.reserved, reverted.reason = n.reserved, s.reason // reserved only if a shutdown ended the retries
+	// reserved only if a shutdown ended the retries
+	reverted.reserved = n.reserved
+	reverted.reason = s.reason
 	close(reverted.started)
 	s.ledger.replaceLocked(n, reverted)
 	return cause

@@ -18,13 +18,13 @@ const (
 	// revisionBlock is how many revisions are reserved on disk at once, so that an increment needs
 	// no write.
 	revisionBlock = 1 << 24
-	// revisionSpare is how many reserved revisions must remain for admission to succeed. Deletes and
+	// revisionMargin is how many reserved revisions must remain for admission to succeed. Deletes and
 	// exits also need revisions and cannot be rejected.
-	revisionSpare = 1 << 20
+	revisionMargin = 1 << 20
 )
 
 // revisionCounter orders the host's usage reports. It never decreases, even across restarts: the
-// file holds a limit that no revision has reached, and the next process starts there. The ledger's lock
+// file contains a limit that no revision has reached, and the next process starts there. The ledger's lock
 // guards next and limit.
 type revisionCounter struct {
 	path        string
@@ -60,7 +60,7 @@ func (k *revisionCounter) reserve(limit int64) error {
 }
 
 // exhausted reports whether the remaining revisions are needed for deletes and exits.
-func (k *revisionCounter) exhausted() bool { return k.limit-k.next < revisionSpare }
+func (k *revisionCounter) exhausted() bool { return k.limit-k.next < revisionMargin }
 
 // extend reserves a new block once half of the current one is used. It writes without holding mu.
 func (k *revisionCounter) extend(mu sync.Locker) error {

@@ -101,14 +101,16 @@ func (c *Cubelet) rollBack(ctx context.Context, s *Runner, snap *statestore.Snap
 		err = fault.Wrap(fault.RollbackFailed, err, "sandbox %s is paused with the state of snapshot %s", s.id, snap.ID)
 		s.reserved = previous == running
 		s.stepLocked(onStartFailed)
-		s.status.Phase, s.status.Failed = journal.Paused, journal.NewFailure(s.status.Generation, err)
+		s.status.Phase = journal.Paused
+		s.status.Failed = journal.NewFailure(s.status.Generation, err)
 		c.ledger.Unlock()
 		s.releasePaused()
 		return err
 	}
 	ctx, n.abort = context.WithCancelCause(ctx)
 	c.ledger.Unlock()
-	if previous == running && !s.retry("failed to stop a sandbox for a rollback", func(ctx context.Context) error { return s.release(ctx) }) {
+	if previous == running &&
+		!s.retry("failed to stop a sandbox for a rollback", func(ctx context.Context) error { return s.release(ctx) }) {
 		close(n.started)
 		return fault.Wrap(fault.HostUnreachable, errStopping, "sandbox %s", s.id)
 	}
@@ -141,7 +143,10 @@ func (s *Runner) installSnapshot(ctx context.Context, snap *statestore.Snapshot)
 // stayPaused returns s to the paused state after a failed rollback.
 func (s *Runner) stayPaused(cause error) error {
 	generation := s.status.Generation
-	if err := s.updateStatus(func(e *journal.Status) { e.Phase, e.Failed = journal.Paused, journal.NewFailure(generation, cause) }); err == nil {
+	if err := s.updateStatus(func(e *journal.Status) {
+		e.Phase = journal.Paused
+		e.Failed = journal.NewFailure(generation, cause)
+	}); err == nil {
 		s.pruneSaved(s.env.baseCtx, s.status.Saved.Dir)
 	}
 	s.update(func() { s.stepLocked(onStartFailed) })

@@ -88,7 +88,7 @@ type guarded struct {
 	releasing chan struct{} // set while releasePaused works, then closed
 }
 
-// startup holds the fields of a Runner that its start sets, under opMu once the runner is
+// startup contains the fields of a Runner that its start sets, under opMu once the runner is
 // shared. A start that replaces box, group or guest also holds the ledger's lock. The fields do not change
 // while the sandbox runs.
 type startup struct {
@@ -119,7 +119,8 @@ func (env *environment) newRunner(e journal.Entry, from state) *Runner {
 	}
 	s := &Runner{
 		immutable: immutable{
-			env: env, ledger: env.ledger, id: e.ID, spec: e.Spec, shape: env.shapeOf(e.Spec), driver: env.drivers[e.Driver], can: env.capabilities(e.Driver),
+			env: env, ledger: env.ledger, id: e.ID, spec: e.Spec, shape: env.shapeOf(e.Spec),
+			driver: env.drivers[e.Driver], can: env.capabilities(e.Driver),
 			started: make(chan struct{}), removed: make(chan struct{}),
 		},
 		guarded: guarded{status: e.Status, state: from, steps: map[string]time.Duration{}, reserved: true, abort: func(error) {}},
@@ -143,10 +144,12 @@ func (env *environment) runtimeSandbox(e journal.Entry, group *cgroup.Group) run
 	}
 	return runtime.Sandbox{
 		Privileges: privileges,
-		ID:         e.RuntimeID(), Dir: filepath.Join(dir, "runtime"), NetNS: e.Network.Path(), WritableBytes: e.Writable, Hostname: e.Hostname,
+		ID:         e.RuntimeID(), Dir: filepath.Join(dir, "runtime"),
+		NetNS: e.Network.Path(), WritableBytes: e.Writable, Hostname: e.Hostname,
 		Args: []string{guestPath}, Env: vars, IdlePort: guestclient.GuestPort,
 		Log: filepath.Join(dir, "log"), Files: env.rootFiles(e), Join: group.Command, OpenFiles: e.OpenFiles,
-		Image: env.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes, MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,
+		Image: env.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes,
+		MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,
 		OneCore: env.canPin(e.Driver) && fitsOneCore(e),
 	}
 }

@@ -20,11 +20,12 @@ const discardTimeout = 10 * time.Second
 
 // claimWarm turns the warm sandbox s.warm into s. It writes the journal first: before that write
 // the entry describes an unclaimed warm sandbox, after it an unconfirmed create, and recovery
-// removes both. If it returns errColdStart, s holds nothing of the warm sandbox and can be booted.
+// removes both. If it returns errColdStart, s contains nothing of the warm sandbox and can be booted.
 func (s *Runner) claimWarm(ctx context.Context) error {
 	w := s.warm
 	s.warm = nil
-	s.mounted, w.mounted = true, false
+	s.mounted = true
+	w.mounted = false
 	var err error
 	if w.spec.Standby {
 		if err = s.restoreIntoStandby(ctx, w); err == nil {
@@ -37,7 +38,8 @@ func (s *Runner) claimWarm(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return err // removing s also removes the resources of w
 	}
-	s.env.log.WarnContext(ctx, "failed to claim a warm sandbox; falling back to a cold start", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+	s.env.log.WarnContext(ctx, "failed to claim a warm sandbox; falling back to a cold start",
+		slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	return s.discardWarm(ctx, w)
 }
 
@@ -80,7 +82,8 @@ func (s *Runner) configureWarm(ctx context.Context, kernel runtime.Process) erro
 		return err
 	}
 	settings := guestSettings(s.entry())
-	settings.Hostname, settings.Resolver = s.spec.Hostname, s.env.hostNet.ResolvConf(s.status.Egress, s.spec.Resolver)
+	settings.Hostname = s.spec.Hostname
+	settings.Resolver = s.env.hostNet.ResolvConf(s.status.Egress, s.spec.Resolver)
 	if err := s.timed(ctx, "init", func() error {
 		return s.whileAlive(ctx, func(ctx context.Context) error { return s.guest.Init(ctx, settings) })
 	}); err != nil {
@@ -92,7 +95,8 @@ func (s *Runner) configureWarm(ctx context.Context, kernel runtime.Process) erro
 // discardWarm removes w and prepares s for a cold start.
 func (s *Runner) discardWarm(ctx context.Context, w *Runner) error {
 	s.env.metrics.starts.WithLabelValues("warm_failed").Inc()
-	w.mounted, s.mounted = true, false
+	w.mounted = true
+	s.mounted = false
 	w.terminate("the claim of the warm sandbox failed", nil)
 	timeoutCtx, cancel := context.WithTimeout(ctx, discardTimeout)
 	defer cancel()
@@ -109,7 +113,11 @@ func (s *Runner) discardWarm(ctx context.Context, w *Runner) error {
 func (s *Runner) prepareColdStart(box string, nw network.Network) {
 	s.ledger.Lock()
 	defer s.ledger.Unlock()
-	s.status.Box, s.status.Runtime, s.status.Network, s.status.Released, s.status.Kernel = box, "", nw, false, runtime.Process{}
+	s.status.Box = box
+	s.status.Runtime = ""
+	s.status.Network = nw
+	s.status.Released = false
+	s.status.Kernel = runtime.Process{}
 	s.boxID = s.entry().BoxID()
 	s.group = s.env.cgroups.Group(s.boxID)
 	s.guest = guestclient.New(nw.IP, s.status.AccessToken)

@@ -18,7 +18,8 @@ func (s *Runner) watch() {
 		if err := kernel.Wait(s.env.baseCtx); err == nil {
 			s.handleExit()
 		} else if s.env.baseCtx.Err() == nil {
-			s.env.log.ErrorContext(s.env.baseCtx, "failed to watch sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+			s.env.log.ErrorContext(s.env.baseCtx,
+				"failed to watch sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 		}
 	})
 }
@@ -65,7 +66,8 @@ func (s *Runner) crashed() bool { return s.driver.Crashed(s.box) }
 func (s *Runner) pauseWithAutosave(reason string) (done bool) {
 	when, damaged := "in a crash of its virtual machine", reason == sandbox.ExitImageDamaged
 	if damaged {
-		when, reason = "on a damaged page", reason+"; what it did since its last resume, rollback or autosave is lost"
+		when = "on a damaged page"
+		reason = reason + "; what it did since its last resume, rollback or autosave is lost"
 	}
 	finished := s.retry("failed to keep the autosave of a crashed sandbox", func(ctx context.Context) error {
 		s.opMu.Lock()
@@ -94,7 +96,10 @@ func (s *Runner) pauseWithAutosave(reason string) (done bool) {
 			return err
 		}
 		s.stepLocked(onSaved)
-		s.reason, s.status.Phase, s.status.Saved, s.status.Reason = reason, e.Phase, e.Saved, e.Reason
+		s.reason = reason
+		s.status.Phase = e.Phase
+		s.status.Saved = e.Saved
+		s.status.Reason = e.Reason
 		s.cancelAlive()
 		return nil
 	})
@@ -113,7 +118,8 @@ func (s *Runner) markExited(reason string) bool {
 	s.cancelAlive()
 	s.stepLocked(onExit)
 	s.reason = reason
-	s.status.EndedAt, s.status.Reason = time.Now().UTC(), reason
+	s.status.EndedAt = time.Now().UTC()
+	s.status.Reason = reason
 	return true
 }
 

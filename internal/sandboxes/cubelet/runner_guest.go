@@ -34,7 +34,8 @@ func (s *Runner) supplyGuest() (dir string, err error) {
 	var digest, saved string
 	switch {
 	case s.source.WithMemory():
-		digest, saved = s.source.Guest, filepath.Join(s.source.Path, savedstate.GuestFile)
+		digest = s.source.Guest
+		saved = filepath.Join(s.source.Path, savedstate.GuestFile)
 	case s.spec.HostGuest:
 		digest, err = s.env.guests.For(s.spec.ArtifactID, s.box.RootFS)
 	}
@@ -48,7 +49,8 @@ func (s *Runner) supplyGuest() (dir string, err error) {
 		return "", savedstate.OrDiskFault(fault.Wrap(fault.RuntimeFailed, err, "guest of sandbox %s", s.id))
 	}
 	if s.can.Machine && digest != "" { // its memory will contain the guest
-		s.box.Guest, digest = filepath.Join(dir, guestfile.Path), ""
+		s.box.Guest = filepath.Join(dir, guestfile.Path)
+		digest = ""
 	}
 	s.update(func() { s.status.Guest = digest })
 	return dir, nil

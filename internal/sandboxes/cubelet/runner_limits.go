@@ -76,19 +76,21 @@ func (s *Runner) awaitReadyOrOOM(ctx context.Context) error {
 		events = s.limitEvents(ctx, enforcerTimeout)
 	}
 	if events.OOMKills > 0 {
-		return fault.New(fault.ProbeFailed, "sandbox %s: probe %s: %s of %d MiB%s", s.id, s.spec.Probe, oomReason, s.size().MemBytes>>20, filesHint(events, s.size().MemBytes))
+		return fault.New(fault.ProbeFailed, "sandbox %s: probe %s: %s of %d MiB%s",
+			s.id, s.spec.Probe, oomReason, s.size().MemBytes>>20, filesHint(events, s.size().MemBytes))
 	}
 	return err
 }
 
-// filesHint returns what to add to oomReason if files held at least a quarter of the memory.
+// filesHint returns what to add to oomReason if files took at least a quarter of the memory.
 func filesHint(events runtime.LimitEvents, memBytes int64) string {
 	entries := events.Files * fileEntryBytes
 	switch {
 	case entries+events.FileBytes < memBytes/4:
 		return ""
 	case entries > events.FileBytes:
-		return fmt.Sprintf("; each of the %d files that it has written takes memory: delete some, put them in the template or on a volume, or raise --memory", events.Files)
+		return fmt.Sprintf("; each of the %d files that it has written takes memory: delete some, "+
+			"put them in the template or on a volume, or raise --memory", events.Files)
 	}
 	return fmt.Sprintf("; files in /dev/shm or another tmpfs take %d MiB: delete some, or raise --memory", events.FileBytes>>20)
 }

@@ -46,7 +46,8 @@ func (s *Runner) imageToRestore() (dir string, share bool) {
 // that asks for the files alone may leave out damaged ones.
 func (s *Runner) startFromPacks(ctx context.Context, box runtime.Sandbox) (p runtime.Process, _ error) {
 	area := box.Layer
-	box.Layer, box.TemporaryLayer = filepath.Join(box.Dir, "derived.tar"), true
+	box.Layer = filepath.Join(box.Dir, "derived.tar")
+	box.TemporaryLayer = true
 	defer removeDraft(box.Layer)
 	if err := os.MkdirAll(box.Dir, 0o700); err != nil {
 		return p, err
@@ -56,7 +57,8 @@ func (s *Runner) startFromPacks(ctx context.Context, box runtime.Sandbox) (p run
 	case err != nil:
 		return p, err
 	case len(damage.Files) > 0 && !s.filesOnly:
-		return p, fault.New(fault.MemoryImageDamaged, "the saved files %s are damaged; a resume with --files-only or a commit recovers the others", damage)
+		return p, fault.New(fault.MemoryImageDamaged,
+			"the saved files %s are damaged; a resume with --files-only or a commit recovers the others", damage)
 	case len(damage.Files) > 0:
 		note := s.env.reportDamage(ctx, s.id, box.Log, damage)
 		s.update(func() { s.reason = note })
@@ -67,7 +69,8 @@ func (s *Runner) startFromPacks(ctx context.Context, box runtime.Sandbox) (p run
 // reportDamage notes in the host's log and in a sandbox's which files a recovery has left out.
 func (env *environment) reportDamage(ctx context.Context, id, logPath string, damage packs.Damage) (note string) {
 	note = fmt.Sprintf("%sthe damaged files %s were left out; %s lists them", sandbox.DamagePrefix, damage, damage.Report)
-	env.log.ErrorContext(ctx, "recovered saved files without the damaged ones", slog.String("id", id), slog.Int("damaged", len(damage.Files)))
+	env.log.ErrorContext(ctx, "recovered saved files without the damaged ones",
+		slog.String("id", id), slog.Int("damaged", len(damage.Files)))
 	statestore.Note(logPath, note)
 	return note
 }
@@ -107,7 +110,8 @@ func (c *Cubelet) pauseIfDamaged(s *Runner, err error) {
 		ctx, cancel := context.WithTimeout(ctx, 2*(saveTimeout+s.transferTime()))
 		defer cancel()
 		if c.pauseUnasked(ctx, s.id, true, sandbox.ExitImageDamaged+"; it is paused with its latest state") != nil && !s.Stopped() {
-			_ = c.pauseUnasked(ctx, s.id, false, sandbox.ExitImageDamaged+"; it is paused with its latest files") // the transition logs a failure
+			// the transition logs a failure
+			_ = c.pauseUnasked(ctx, s.id, false, sandbox.ExitImageDamaged+"; it is paused with its latest files")
 		}
 	})
 }

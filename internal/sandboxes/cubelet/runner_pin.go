@@ -26,6 +26,7 @@ func (s *Runner) pin(ctx context.Context) {
 
 func (s *Runner) logPinFailure(ctx context.Context, err error) {
 	if err != nil {
-		s.env.log.WarnContext(ctx, "failed to pin the sandbox to a core", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.WarnContext(ctx, "failed to pin the sandbox to a core",
+			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 }

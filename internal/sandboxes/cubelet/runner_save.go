@@ -27,7 +27,8 @@ func (s *Runner) transferTime() time.Duration {
 func (s *Runner) stateWriter() statestore.Writer {
 	size := sync.OnceValue(func() footprint { return s.footprint(supervisorTimeout) })
 	return statestore.Writer{
-		Spec: s.currentSpec(), Box: s.box.ID, Token: s.status.AccessToken, Driver: s.driver, Guest: s.status.Guest, GuestPath: filepath.Join(s.guestDir(), guestfile.Path),
+		Spec: s.currentSpec(), Box: s.box.ID, Token: s.status.AccessToken, Driver: s.driver,
+		Guest: s.status.Guest, GuestPath: filepath.Join(s.guestDir(), guestfile.Path),
 		FileBytes: func() int64 { return size().files }, MemoryBytes: func() int64 { return size().memory }, RaiseMemory: s.raiseMemory,
 	}
 }

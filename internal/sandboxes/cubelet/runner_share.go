@@ -38,7 +38,8 @@ func (s *Runner) footprint(wait time.Duration) (f footprint) {
 	// The cgroup also counts the pages of the image that this sandbox has read from disk.
 	own, written := s.group.Usage().MemBytes, s.writtenBytes()
 	return footprint{
-		memory: max(own, min(own+f.memory, s.size().MemBytes)), files: max(written, min(written+f.files, s.spec.Writable)), written: written,
+		memory: max(own, min(own+f.memory, s.size().MemBytes)),
+		files:  max(written, min(written+f.files, s.spec.Writable)), written: written,
 	}
 }
 

@@ -103,7 +103,8 @@ func (s *Runner) setUpNetwork(ctx context.Context) error {
 		}
 		s.guest.Close()
 		s.update(func() { s.guest = guestclient.New(next.IP, s.status.AccessToken) })
-		s.box.Files, s.box.NetNS = s.env.rootFiles(s.entry()), next.Path()
+		s.box.Files = s.env.rootFiles(s.entry())
+		s.box.NetNS = next.Path()
 	}
 }
 
@@ -183,7 +184,9 @@ func (s *Runner) launch(ctx context.Context) (runtime.Process, error) {
 		}
 		dir, share := s.imageToRestore()
 		box := s.box
-		box.Share, box.Hold = share, s.can.Holds // see endHold
+		// see endHold
+		box.Share = share
+		box.Hold = s.can.Holds
 		p, err := s.driver.Restore(ctx, box, dir)
 		if err != nil {
 			err = fmt.Errorf("restoring the memory image (runtime version %q): %w", s.driver.WrittenBy(dir), err)
@@ -195,7 +198,7 @@ func (s *Runner) launch(ctx context.Context) (runtime.Process, error) {
 		}
 	}
 	box := s.box
-	box.Share = s.env.cfg.Cubelet.ShareMemory // what a driver has prepared holds nothing of any tenant
+	box.Share = s.env.cfg.Cubelet.ShareMemory // what a driver has prepared contains nothing of any tenant
 	if savedstate.IsDir(box.Layer) {
 		return s.startFromPacks(ctx, box)
 	}
@@ -234,9 +237,12 @@ func (s *Runner) initGuest(ctx context.Context) error {
 	method, settings, guest := "cold", guestSettings(s.entry()), s.guest
 	if s.source.WithMemory() {
 		// A restored guest still expects the access token in its saved memory.
-		method, guest = "restored", s.guest.WithToken(s.source.Token)
+		method = "restored"
+		guest = s.guest.WithToken(s.source.Token)
 		settings.Resumed = s.source.Paused && !s.source.RolledBack
-		settings.NewGeneration, settings.Hostname, settings.Resolver = s.entry().GenerationID(), s.spec.Hostname, s.env.hostNet.ResolvConf(s.status.Egress, s.spec.Resolver)
+		settings.NewGeneration = s.entry().GenerationID()
+		settings.Hostname = s.spec.Hostname
+		settings.Resolver = s.env.hostNet.ResolvConf(s.status.Egress, s.spec.Resolver)
 	}
 	s.env.metrics.starts.WithLabelValues(method).Inc()
 	return s.timed(ctx, "init", func() error {
@@ -329,7 +335,8 @@ func (s *Runner) startCommand(ctx context.Context) error {
 func (s *Runner) awaitReady(ctx context.Context) error {
 	monitor, probe := &guestclient.Monitor{}, *s.spec.Probe
 	if s.source.Started() { // the command is running
-		probe.InitialDelay, probe.Successes = 0, 1
+		probe.InitialDelay = 0
+		probe.Successes = 1
 	} else if len(s.spec.Command) > 0 {
 		listening, stop := context.WithCancel(ctx)
 		events, err := s.guest.Launch(listening, s.spec.Command)
@@ -351,7 +358,8 @@ func (s *Runner) awaitReady(ctx context.Context) error {
 		case alive.Err() != nil:
 			result.Outcome = fmt.Sprintf("the sandbox exited after %s: %s", result.Elapsed.Round(time.Millisecond), context.Cause(alive))
 		}
-		return fault.New(fault.ProbeFailed, "sandbox %s: probe %s: %s, %d attempts; last result: %s; %s", s.id, s.spec.Probe, result.Outcome, result.Attempts, result.Err, monitor.Describe(len(s.spec.Command) > 0))
+		return fault.New(fault.ProbeFailed, "sandbox %s: probe %s: %s, %d attempts; last result: %s; %s",
+			s.id, s.spec.Probe, result.Outcome, result.Attempts, result.Err, monitor.Describe(len(s.spec.Command) > 0))
 	})
 }
 
@@ -375,7 +383,8 @@ func (env *environment) syncSoon(box string) {
 	env.wg.Go(func() {
 		_ = backoff.Sleep(env.baseCtx, syncDelay) // at shutdown, sync at once
 		if err := env.journal.Sync(box); err != nil {
-			env.log.ErrorContext(env.baseCtx, "failed to sync the journal entry", slog.String("sandbox_id", box), slog.String("error", err.Error()))
+			env.log.ErrorContext(env.baseCtx, "failed to sync the journal entry",
+				slog.String("sandbox_id", box), slog.String("error", err.Error()))
 		}
 	})
 }

@@ -67,7 +67,8 @@ func (s *Runner) stepLocked(on event) {
 		s.state = next
 		s.idleEventLocked(on)
 	} else if !s.removingLocked() {
-		s.env.log.Error("ignored an impossible change of a sandbox's state", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.Error("ignored an impossible change of a sandbox's state",
+			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 }
 
@@ -119,7 +120,7 @@ func (s *Runner) register(found event) {
 	s.env.metrics.sandboxes.Set(float64(len(s.ledger.sandboxes)))
 }
 
-// pausedAndReleased reports whether s is paused and holds only its saved state.
+// pausedAndReleased reports whether s is paused and has only its saved state.
 func (s *Runner) pausedAndReleased() bool {
 	s.ledger.Lock()
 	defer s.ledger.Unlock()

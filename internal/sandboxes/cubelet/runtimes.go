@@ -55,7 +55,10 @@ func Runtimes(cfg config.Config) ([]*Runtime, error) {
 	}
 	snapshots, err := os.ReadDir(filepath.Join(dir, "snapshots"))
 	if err != nil {
-		return nil, &fault.Error{Code: fault.DataDirUnusable, Message: "reading the host's state", Cause: err, Remedy: "run this on a host, with the cubelet's configuration and user"}
+		return nil, &fault.Error{
+			Code: fault.DataDirUnusable, Message: "reading the host's state", Cause: err,
+			Remedy: "run this on a host, with the cubelet's configuration and user",
+		}
 	}
 	boxes := journal.Journal{Dir: filepath.Join(dir, "sandboxes")}
 	entries, _, journalErr := boxes.List()
@@ -145,7 +148,8 @@ func (c *Cubelet) ListRuntimes() (list []*hostpb.Runtime, _ error) {
 	all, err := Runtimes(c.cfg)
 	for _, r := range all {
 		list = append(list, &hostpb.Runtime{
-			Version: r.Version, Installed: r.State == runtimeInstalled, RunningIds: r.Running, PausedIds: r.Paused, SnapshotIds: r.Snapshots,
+			Version: r.Version, Installed: r.State == runtimeInstalled,
+			RunningIds: r.Running, PausedIds: r.Paused, SnapshotIds: r.Snapshots,
 		})
 	}
 	return list, err
@@ -183,10 +187,15 @@ func RetireRuntime(cfg config.Config, version string, force bool) (*Runtime, err
 	}
 	i := slices.IndexFunc(all, func(r *Runtime) bool { return r.Version == version && r.State != runtimeMissing })
 	if i < 0 {
-		return nil, &fault.Error{Code: fault.InvalidInput, Message: fmt.Sprintf("this host has no runtime %.100q", version), Remedy: "see `paddock runtime list`"}
+		return nil, &fault.Error{
+			Code: fault.InvalidInput, Message: fmt.Sprintf("this host has no runtime %.100q", version),
+			Remedy: "see `paddock runtime list`",
+		}
 	}
 	conflict := func(why string, ids []string, remedy string) error {
-		return &fault.Error{Code: fault.StateConflict, Message: "runtime " + version + why + fault.ClipEnd(strings.Join(ids, ", "), 500), Remedy: remedy}
+		return &fault.Error{
+			Code: fault.StateConflict, Message: "runtime " + version + why + fault.ClipEnd(strings.Join(ids, ", "), 500), Remedy: remedy,
+		}
 	}
 	r := all[i]
 	evicted, _, err := statestore.Evictions(filepath.Join(cfg.DataDir, "cubelet"))
@@ -199,9 +208,11 @@ func RetireRuntime(cfg config.Config, version string, force bool) (*Runtime, err
 	case len(r.Running) > 0:
 		return nil, conflict(" is running ", r.Running, "delete each sandbox, or pause it and resume it with --files-only")
 	case len(saved) > 0 && !force:
-		return nil, conflict(" is needed by the saved memory of ", saved, "resume the sandboxes with --files-only and delete the snapshots, or give up their memory with --force")
+		return nil, conflict(" is needed by the saved memory of ",
+			saved, "resume the sandboxes with --files-only and delete the snapshots, or give up their memory with --force")
 	case !force && slices.ContainsFunc(evicted, func(saved string) bool { return runsc.Needs(saved) == version }):
-		return nil, conflict(" may be needed by sandboxes that were evicted from this host", nil, "resume the evicted sandboxes with --files-only or keep the runtime on another host, and then add --force")
+		return nil, conflict(" may be needed by sandboxes that were evicted from this host",
+			nil, "resume the evicted sandboxes with --files-only or keep the runtime on another host, and then add --force")
 	}
 	if err := runtimeStore(filepath.Join(cfg.DataDir, "cubelet")).Retire(version); err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "runtime %s", version)

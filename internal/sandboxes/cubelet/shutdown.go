@@ -37,7 +37,7 @@ func (c *Cubelet) shutdown() error {
 	c.warm.evict(evictCtx.Done(), "the host is shutting down", func(journal.Spec) bool { return true })
 	var err error
 	switch onStop := c.cfg.Cubelet.OnStop; {
-	case onStop == "pause", onStop == "keep" && c.ledger.holdsResources() && machineIsStopping():
+	case onStop == "pause", onStop == "keep" && c.ledger.usesResources() && machineIsStopping():
 		c.pauseAll()
 	case onStop == "kill":
 		err = c.terminateAll()
@@ -47,7 +47,7 @@ func (c *Cubelet) shutdown() error {
 	if c.cfg.Cubelet.OnStop == "kill" { // an aborted transition may have left its sandbox running
 		c.beginTermination()
 		c.wg.Wait()
-		if err == nil && c.ledger.holdsResources() {
+		if err == nil && c.ledger.usesResources() {
 			err = fault.New(fault.RuntimeFailed, "some sandboxes could not be stopped or cleaned up; the log has the reasons")
 		}
 	}
@@ -55,7 +55,7 @@ func (c *Cubelet) shutdown() error {
 	err = errors.Join(err, c.prepared.Close(), c.guests.Close())
 	c.nets.Stop()
 	c.egress.Close()
-	if c.ledger.holdsResources() {
+	if c.ledger.usesResources() {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)

@@ -19,7 +19,9 @@ import (
 // Snapshot saves a copy of a sandbox's state. A running sandbox is frozen while it is read. A
 // retry joins the first call or returns the existing snapshot. If clones is positive, the snapshot
 // is only for that many creates.
-func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory bool, clones int, record []byte) (*hostpb.Snapshot, error) {
+func (c *Cubelet) Snapshot(
+	ctx context.Context, id, sandboxID string, withMemory bool, clones int, record []byte,
+) (*hostpb.Snapshot, error) {
 	if !statestore.IsSnapshotID(id) {
 		return nil, fault.New(fault.InvalidInput, "%q is not a valid snapshot ID", id)
 	}
@@ -78,7 +80,8 @@ func (c *Cubelet) takeSnapshot(ctx context.Context, s *Runner, snap *statestore.
 		if !slices.ContainsFunc(specific, func(code *fault.Code) bool { return errors.Is(err, code) }) {
 			err = fault.Wrap(fault.SnapshotFailed, err, "snapshot %s of sandbox %s", snap.ID, s.id)
 		}
-		c.log.WarnContext(ctx, "failed to create snapshot", slog.String("snapshot_id", snap.ID), slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		c.log.WarnContext(ctx, "failed to create snapshot",
+			slog.String("snapshot_id", snap.ID), slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 	c.ledger.snapshots.Finish(snap, saved, err)
 	c.pauseIfDamaged(s, err)
@@ -183,7 +186,8 @@ func (c *Cubelet) Snapshots() (list []*hostpb.Snapshot) {
 // describeSnapshot describes a snapshot that is ready.
 func (c *Cubelet) describeSnapshot(snap *statestore.Snapshot) *hostpb.Snapshot {
 	return &hostpb.Snapshot{
-		SnapshotId: snap.ID, Driver: snap.Driver, SandboxId: snap.SandboxID, TemplateId: snap.TemplateID, ArtifactId: snap.ArtifactID, WithMemory: snap.WithMemory, SizeBytes: c.ledger.snapshots.Size(snap),
+		SnapshotId: snap.ID, Driver: snap.Driver, SandboxId: snap.SandboxID, TemplateId: snap.TemplateID,
+		ArtifactId: snap.ArtifactID, WithMemory: snap.WithMemory, SizeBytes: c.ledger.snapshots.Size(snap),
 		CreatedAt: timestamppb.New(snap.CreatedAt), Resources: protoResources(snap.Resources), WritableBytes: snap.Writable,
 	}
 }

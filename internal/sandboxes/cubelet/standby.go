@@ -10,13 +10,14 @@ import (
 )
 
 // A standby is a member of the warm pool for starts that restore a memory image. It has a cgroup, a
-// network without egress and a runtime, but has never run a program, so it holds nothing of any tenant.
+// network without egress and a runtime, but has never run a program, so it contains nothing of any tenant.
 // It serves one start, whose name, limits and policy it gets before the image is loaded.
 
 // standbysFor returns the pool of standbys for memory of e that needs a guest, and their runtime's version.
 // That is "" if there can be none. A standby has either the template's guest or the current one.
 func (p *warmPool) standbysFor(e journal.Spec, guest string) (pool shape, version string) {
-	e.Standby, e.HostGuest = true, guest != ""
+	e.Standby = true
+	e.HostGuest = guest != ""
 	if p.env.warmEligible(e) && (guest == "" || guest == p.env.guests.Current()) {
 		version = p.env.capabilities(e.Driver).StandbyVersion
 	}
@@ -69,7 +70,9 @@ func (s *Runner) assignStandby(ctx context.Context, w *Runner) error {
 	if w.status.Guest != s.source.Guest {
 		return errors.New("the standby has another guest")
 	}
-	s.box.RootFS, s.box.ExecDir, s.box.TmpDir = w.box.RootFS, w.box.ExecDir, w.box.TmpDir
+	s.box.RootFS = w.box.RootFS
+	s.box.ExecDir = w.box.ExecDir
+	s.box.TmpDir = w.box.TmpDir
 	return s.takeOver(ctx, w.status.Kernel, func(ctx context.Context) error { return s.driver.Assign(ctx, s.box) })
 }
 

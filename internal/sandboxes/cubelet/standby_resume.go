@@ -32,7 +32,9 @@ func (p *warmPool) takeForResumeLocked(e journal.Entry) *Runner {
 // resumeInStandby is boot for a resume that has a standby. If that is unusable, it boots a new runtime.
 func (s *Runner) resumeInStandby(ctx context.Context) error {
 	w := s.warm
-	s.warm, s.mounted, w.mounted = nil, true, false
+	s.warm = nil
+	s.mounted = true
+	w.mounted = false
 	// No two entries may name one network, and its egress log must move to the directory of s.
 	err := errors.Join(s.env.journal.Disown(w.boxID), s.env.egress.Detach(ctx, w.status.Network))
 	if err == nil {
@@ -47,7 +49,8 @@ func (s *Runner) resumeInStandby(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	s.env.log.WarnContext(ctx, "failed to resume in a standby; starting a new runtime", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+	s.env.log.WarnContext(ctx, "failed to resume in a standby; starting a new runtime",
+		slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	s.env.metrics.starts.WithLabelValues("warm_failed").Inc()
 	if err := s.releaseRuntime(ctx); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "standby of sandbox %s", s.id)

@@ -24,7 +24,8 @@ func (c *Cubelet) recordStart(s *Runner, err error) {
 	if s.source != nil && s.source.Idle && s.guestReady {
 		err = nil // the start command is not a part of this checkpoint
 	}
-	if c.checkpoints.RecordLocked(s.entry(), statestore.Start{Source: s.source, Total: s.steps["total"], Probe: s.steps["probe"], Failed: err != nil}) {
+	if c.checkpoints.RecordLocked(s.entry(),
+		statestore.Start{Source: s.source, Total: s.steps["total"], Probe: s.steps["probe"], Failed: err != nil}) {
 		c.beginCheckpointLocked(s.entry(), func(ctx context.Context, w *Runner) error { return w.awaitReadyOrOOM(ctx) })
 	}
 }
@@ -38,8 +39,12 @@ func (c *Cubelet) beginCheckpointLocked(like journal.Entry, prepare func(context
 	if c.ledger.closing || !e.Resources.Fits(c.ledger.freeLocked().Sub(c.warm.usedLocked())) {
 		return nil
 	}
-	e.ID, e.AccessToken = id.New("i"), id.Secret("", 32) // the start command must not get an unauthenticated guest
-	e.Hostname, e.TemplateID = e.ID, ""                  // counts toward no warm pool
+	// the start command must not get an unauthenticated guest
+	e.ID = id.New("i")
+	e.AccessToken = id.Secret("", 32)
+	// counts toward no warm pool
+	e.Hostname = e.ID
+	e.TemplateID = ""
 	var err error
 	if e.Network, err = c.nets.Reserve(e.ID); err != nil {
 		return nil // the next create tries again
@@ -47,12 +52,15 @@ func (c *Cubelet) beginCheckpointLocked(like journal.Entry, prepare func(context
 	w := c.newRunner(e, starting)
 	path, finishLocked := c.checkpoints.BeginLocked(like, e.AccessToken)
 	ctx, abort := context.WithCancelCause(c.baseCtx)
-	w.abort, w.reserved, c.ledger.pooled[w.id] = abort, false, w
+	w.abort = abort
+	w.reserved = false
+	c.ledger.pooled[w.id] = w
 	done := make(chan error, 1)
 	c.wg.Go(func() {
 		saved, err := w.checkpointStart(ctx, path, prepare)
 		if err != nil && ctx.Err() == nil {
-			c.log.WarnContext(ctx, "failed to checkpoint a slow start", slog.String("template_id", like.TemplateID), slog.String("error", err.Error()))
+			c.log.WarnContext(ctx, "failed to checkpoint a slow start",
+				slog.String("template_id", like.TemplateID), slog.String("error", err.Error()))
 		}
 		c.ledger.Lock()
 		defer c.ledger.Unlock()
@@ -64,7 +72,9 @@ func (c *Cubelet) beginCheckpointLocked(like journal.Entry, prepare func(context
 	return done
 }
 
-func (s *Runner) checkpointStart(ctx context.Context, path string, prepare func(context.Context, *Runner) error) (saved savedstate.State, err error) {
+func (s *Runner) checkpointStart(
+	ctx context.Context, path string, prepare func(context.Context, *Runner) error,
+) (saved savedstate.State, err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.env.cfg.Cubelet.StartTimeout+s.spec.Probe.Limit()+saveTimeout)
 	defer cancel()
 	s.opMu.Lock()
@@ -110,7 +120,8 @@ func (s *Runner) needsProbe() bool {
 func (c *Cubelet) restoreFailed(s *Runner) bool {
 	c.ledger.Lock()
 	defer c.ledger.Unlock()
-	return s.createErr != nil && !errors.Is(s.createErr, errDeleted) && s.source != nil && s.source.Cached && c.checkpoints.SourceLocked(s.entry()) != s.source
+	return s.createErr != nil && !errors.Is(s.createErr, errDeleted) && s.source != nil &&
+		s.source.Cached && c.checkpoints.SourceLocked(s.entry()) != s.source
 }
 
 // startCheckpoints returns the number of checkpoints in the cache.

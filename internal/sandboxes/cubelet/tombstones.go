@@ -9,7 +9,7 @@ import (
 // tombstoneRetention exceeds the time that a create can spend between a master and this host.
 const tombstoneRetention = 15 * time.Minute
 
-// tombstones holds the IDs of recently deleted sandboxes and volumes, so that a create that arrives
+// tombstones contains the IDs of recently deleted sandboxes and volumes, so that a create that arrives
 // after its delete is rejected. They need not survive the process, because calls in
 // flight do not. The ledger's lock guards them.
 type tombstones struct {

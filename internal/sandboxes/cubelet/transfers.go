@@ -16,12 +16,12 @@ import (
 
 // transfer is an upload, install or drop of saved state in progress. The ledger's lock guards it.
 type transfer struct {
-	ids      []string // of its sandbox, snapshot and volumes
-	writes   bool     // it excludes other transfers of these, and mounts of the volumes
+	ids      []string // the IDs of its sandbox, snapshot and volumes
+	writes   bool     // It excludes other transfers of these, and mounts of the volumes.
 	abort    func(cause error)
 	bytes    int64             // reserved disk space
-	artifact string            // that must stay
-	versions []volume.ReadOnly // likewise
+	artifact string            // the image that must stay cached
+	versions []volume.ReadOnly // the versions that must stay cached
 	done     chan struct{}
 }
 
@@ -36,7 +36,9 @@ func (t *transfer) diskNeed() diskNeed {
 
 // beginTransfer waits until no transfer writes the objects of t, and registers t if admitLocked then
 // reports that there is work. Unless end is nil, the caller must call it.
-func (c *Cubelet) beginTransfer(ctx context.Context, t *transfer, admitLocked func(*diskClaim) (work bool, err error)) (end func(), err error) {
+func (c *Cubelet) beginTransfer(
+	ctx context.Context, t *transfer, admitLocked func(*diskClaim) (work bool, err error),
+) (end func(), err error) {
 	err = c.ledger.claim(ctx, func(space *diskClaim) (err error) {
 		end, err = c.tryTransfer(ctx, t, func() (bool, error) { return admitLocked(space) })
 		return err
@@ -93,11 +95,14 @@ func (env *environment) restorable() *host.Restore {
 		if !env.capabilities(name).SavesMemory {
 			continue
 		}
-		versions, saves := env.drivers[name].Versions(), host.Needs{Arch: r.Arch, CPUFeatures: env.drivers[name].CPUFeatures()}
+		versions := env.drivers[name].Versions()
+		saves := host.Needs{Arch: r.Arch, CPUFeatures: env.drivers[name].CPUFeatures()}
 		if len(versions) == 1 {
 			saves.Runtime = versions[0]
 		}
-		r.Runtimes, r.CPUFeatures, r.Saves[name] = append(r.Runtimes, versions...), append(r.CPUFeatures, saves.CPUFeatures...), saves
+		r.Runtimes = append(r.Runtimes, versions...)
+		r.CPUFeatures = append(r.CPUFeatures, saves.CPUFeatures...)
+		r.Saves[name] = saves
 	}
 	return r
 }
@@ -111,5 +116,5 @@ func transferError(err error, id string) error {
 }
 
 func removeDraft(path string) {
-	_ = os.RemoveAll(path) // otherwise the next start removes it
+	_ = os.RemoveAll(path) // After a failure, the next start removes it.
 }

@@ -46,7 +46,9 @@ func (l *ledger) awaitFinishing(ctx context.Context, id string, generation int64
 // transition from one of the given states or joins an identical one. If owner is true, the caller
 // must run it. The transition is nil if the sandbox is already in the target state at that
 // generation.
-func (l *ledger) requestTransitionLocked(id string, phase journal.Phase, generation int64, from ...state) (s *Runner, t *transition, owner bool, err error) {
+func (l *ledger) requestTransitionLocked(
+	id string, phase journal.Phase, generation int64, from ...state,
+) (s *Runner, t *transition, owner bool, err error) {
 	s, ok := l.sandboxes[id]
 	if !ok {
 		return nil, nil, false, fault.New(fault.SandboxNotFound, "sandbox %q on host %s", id, l.nodeID)
@@ -56,7 +58,8 @@ func (l *ledger) requestTransitionLocked(id string, phase journal.Phase, generat
 	t = l.transitions[id]
 	switch {
 	case generation < current: // a stale generation
-		return s, nil, false, fault.New(fault.StaleGeneration, "sandbox %s: requested generation %d is older than generation %d on the host", id, generation, current)
+		return s, nil, false, fault.New(fault.StaleGeneration,
+			"sandbox %s: requested generation %d is older than generation %d on the host", id, generation, current)
 	case t != nil && t.generation == generation && t.phase == phase:
 		return s, t, false, nil // a retry joins the transition
 	case t != nil:
@@ -68,7 +71,8 @@ func (l *ledger) requestTransitionLocked(id string, phase journal.Phase, generat
 	case generation == current && s.state == target:
 		return s, nil, false, nil
 	case generation == current:
-		return s, nil, false, fault.New(fault.StaleGeneration, "sandbox %s is %s in generation %d; a different transition needs a newer generation", id, s.state, current)
+		return s, nil, false, fault.New(fault.StaleGeneration,
+			"sandbox %s is %s in generation %d; a different transition needs a newer generation", id, s.state, current)
 	case s.state == target && phase != journal.RollingBack:
 		return s, l.beginTransitionLocked(s, phase, generation), true, nil // only the generation changes
 	case slices.Contains(from, s.state):
@@ -78,10 +82,13 @@ func (l *ledger) requestTransitionLocked(id string, phase journal.Phase, generat
 }
 
 func (l *ledger) beginTransitionLocked(s *Runner, phase journal.Phase, generation int64) *transition {
-	t := &transition{phase: phase, generation: generation, prevGeneration: s.status.Generation, prevFailure: s.status.Failed, done: make(chan struct{})}
+	t := &transition{
+		phase: phase, generation: generation, prevGeneration: s.status.Generation, prevFailure: s.status.Failed, done: make(chan struct{}),
+	}
 	l.transitions[s.id] = t
 	l.abortUploadsLocked(s.id)
-	s.status.Generation, s.status.Failed = generation, nil
+	s.status.Generation = generation
+	s.status.Failed = nil
 	return t
 }
 
@@ -95,7 +102,8 @@ func (c *Cubelet) runTransition(ctx context.Context, s *Runner, t *transition, l
 			if errors.Is(err, errInUseAgain) {
 				level = slog.LevelInfo
 			}
-			c.log.Log(opCtx, level, "sandbox transition failed", slog.String("sandbox_id", s.id), slog.String("way", string(t.phase)), slog.Int64("generation", t.generation), slog.String("error", err.Error()))
+			c.log.Log(opCtx, level, "sandbox transition failed", slog.String("sandbox_id", s.id),
+				slog.String("way", string(t.phase)), slog.Int64("generation", t.generation), slog.String("error", err.Error()))
 		}
 		c.ledger.Lock()
 		if c.ledger.transitions[s.id] == t {
@@ -148,7 +156,8 @@ func transitionError(ctx context.Context, code *fault.Code, s *Runner, err error
 	if errors.Is(err, network.ErrRulesLost) {
 		return fault.Wrap(fault.NetworkRulesLost, err, "sandbox %s", s.id)
 	}
-	for _, specific := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.NestedNetworks, fault.InsufficientCapacity, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost} {
+	for _, specific := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported,
+		fault.NestedNetworks, fault.InsufficientCapacity, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost} {
 		if errors.Is(err, specific) {
 			return err
 		}
@@ -160,7 +169,8 @@ func transitionError(ctx context.Context, code *fault.Code, s *Runner, err error
 // generation can be requested again.
 func (l *ledger) cancelTransitionLocked(s *Runner, t *transition, cause error) {
 	delete(l.transitions, s.id)
-	s.status.Generation, s.status.Failed = t.prevGeneration, t.prevFailure
+	s.status.Generation = t.prevGeneration
+	s.status.Failed = t.prevFailure
 	t.err = cause
 	close(t.done)
 }

@@ -17,7 +17,9 @@ import (
 // is in effect. Connections that the new policy forbids are closed before it returns. It changes
 // the rules before the journal: after a crash in between, recovery restores and reports the old
 // revision, and the master repeats the update.
-func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress *network.Policy, ports []int32, secrets *hostpb.EgressSecrets) error {
+func (c *Cubelet) Update(
+	ctx context.Context, id string, revision int64, egress *network.Policy, ports []int32, secrets *hostpb.EgressSecrets,
+) error {
 	if done, err := c.setSecrets(ctx, id, revision, secrets); done || err != nil {
 		return err
 	}
@@ -34,7 +36,9 @@ func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress 
 		}
 		s.spec.Secrets.Offer(revision, secrets)
 		next := e
-		next.Egress, next.Ports, next.NetworkRevision = egress, ports, revision
+		next.Egress = egress
+		next.Ports = ports
+		next.NetworkRevision = revision
 		if current == running {
 			if err := s.applyEgress(ctx, e, next); errors.Is(err, network.ErrRulesLost) {
 				return fault.Wrap(fault.NetworkRulesLost, err, "network of sandbox %s", s.id)
@@ -46,7 +50,11 @@ func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress 
 				s.trustSoon() // the rules apply even if the guest does not respond
 			}
 		}
-		return s.updateStatus(func(e *journal.Status) { e.Egress, e.Ports, e.NetworkRevision = egress, ports, revision })
+		return s.updateStatus(func(e *journal.Status) {
+			e.Egress = egress
+			e.Ports = ports
+			e.NetworkRevision = revision
+		})
 	})
 }
 
@@ -68,7 +76,8 @@ func (c *Cubelet) reconfigure(id string, change func(*Runner) error) error {
 // applyEgress installs the rules of next for a running sandbox and updates its DNS configuration if
 // that differs from before.
 func (s *Runner) applyEgress(ctx context.Context, before, next journal.Entry) error {
-	if err := errors.Join(s.env.attach(ctx, next), s.env.nets.Change(ctx, next.Network, s.env.egressPolicies(next)[next.Network])); err != nil {
+	err := errors.Join(s.env.attach(ctx, next), s.env.nets.Change(ctx, next.Network, s.env.egressPolicies(next)[next.Network]))
+	if err != nil {
 		return err
 	}
 	resolvConf := s.env.hostNet.ResolvConf(next.Egress, next.Resolver)
@@ -79,7 +88,8 @@ func (s *Runner) applyEgress(ctx context.Context, before, next journal.Entry) er
 	defer cancel()
 	// The rules apply even if the guest does not respond.
 	if err := s.guest.Init(guestCtx, guestclient.Settings{Resolver: resolvConf}); err != nil {
-		s.env.log.WarnContext(ctx, "failed to update the sandbox's DNS configuration", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.WarnContext(ctx, "failed to update the sandbox's DNS configuration",
+			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 	return nil
 }

@@ -34,7 +34,9 @@ type upload struct {
 func (c *Cubelet) Upload(ctx context.Context, link *statelink.Link, r *hostpb.StateExport) error {
 	u := &upload{c: c}
 	u.State = &hostpb.SavedState{Kind: r.GetKind(), Id: r.GetId(), SavedAt: timestamppb.Now()}
-	u.Export, u.Scratch, u.Store = r, c.ledger.snapshots.Dir, c.images.StoreClient()
+	u.Export = r
+	u.Scratch = c.ledger.snapshots.Dir
+	u.Store = c.images.StoreClient()
 	var open func() error
 	end, err := c.beginTransfer(ctx, &transfer{ids: []string{r.GetId()}, abort: link.Abort}, func(*diskClaim) (_ bool, err error) {
 		open, err = u.selectLocked(ctx, r)
@@ -68,7 +70,8 @@ func (u *upload) selectLocked(ctx context.Context, r *hostpb.StateExport) (open 
 		snap := c.ledger.snapshots.RefLocked(id)
 		return func() error { return u.addSnapshot(ctx, snap) }, nil
 	case hostpb.StateKind_STATE_KIND_AUTOSAVE:
-		needed, add = running, u.addAutosave
+		needed = running
+		add = u.addAutosave
 	case hostpb.StateKind_STATE_KIND_SANDBOX:
 	default:
 		return nil, fault.New(fault.Unsupported, "host %s cannot upload state of kind %d", node, r.GetKind())
@@ -78,7 +81,8 @@ func (u *upload) selectLocked(ctx context.Context, r *hostpb.StateExport) (open 
 	case !ok:
 		return nil, fault.New(fault.SandboxNotFound, "sandbox %.128q on host %s", id, node)
 	case s.status.Generation != r.GetGeneration():
-		return nil, fault.New(fault.StaleGeneration, "sandbox %s has generation %d on host %s, not %d", id, s.status.Generation, node, r.GetGeneration())
+		return nil, fault.New(fault.StaleGeneration, "sandbox %s has generation %d on host %s, not %d",
+			id, s.status.Generation, node, r.GetGeneration())
 	case s.state != needed:
 		return nil, fault.New(fault.StateConflict, "sandbox %s is %s, not %s", id, s.state, needed)
 	case t != nil && t.phase != journal.Pausing: // a pause is only releasing resources by now
@@ -144,7 +148,8 @@ func (u *upload) addPaused(ctx context.Context, _ *Runner, e journal.Entry) erro
 		}
 	}
 	for _, logFile := range logFiles {
-		if err := ignore.NotExist(u.Add(&hostpb.StateFile{Path: logFile}, filepath.Join(u.c.journal.Path(e.BoxID()), logFile))); err != nil {
+		err := ignore.NotExist(u.Add(&hostpb.StateFile{Path: logFile}, filepath.Join(u.c.journal.Path(e.BoxID()), logFile)))
+		if err != nil {
 			return err
 		}
 	}
@@ -199,17 +204,25 @@ func (u *upload) addAttachedVolumes(ctx context.Context, s *Runner, frozen *froz
 }
 
 func (u *upload) describeSandbox(e journal.Entry, source *statestore.Source) error {
-	u.State.Generation, u.State.NetworkRevision = e.Generation, e.NetworkRevision
+	u.State.Generation = e.Generation
+	u.State.NetworkRevision = e.NetworkRevision
 	return u.describe(e.Spec, source, e.Portable())
 }
 
 func (u *upload) describe(spec journal.Spec, source *statestore.Source, record any) (err error) {
 	s, here := u.State, u.c.restorable()
-	s.TemplateId, s.ArtifactId, s.ArtifactSha256 = spec.TemplateID, spec.ArtifactID, u.c.images.SHA256(spec.ArtifactID)
-	s.Driver, s.WithMemory, s.HostMounts, s.Arch = spec.Driver, source.WithMemory(), len(spec.HostMounts) > 0, here.Arch
+	s.TemplateId = spec.TemplateID
+	s.ArtifactId = spec.ArtifactID
+	s.ArtifactSha256 = u.c.images.SHA256(spec.ArtifactID)
+	s.Driver = spec.Driver
+	s.WithMemory = source.WithMemory()
+	s.HostMounts = len(spec.HostMounts) > 0
+	s.Arch = here.Arch
 	if d, ok := u.c.drivers[spec.Driver]; ok && source.WithMemory() {
 		needs := d.Needs(source.MemoryPath())
-		s.Runtime, s.CpuFeatures, s.WithGuest = needs.Runtime, needs.CPUFeatures, source.Guest != ""
+		s.Runtime = needs.Runtime
+		s.CpuFeatures = needs.CPUFeatures
+		s.WithGuest = source.Guest != ""
 	}
 	s.Record, err = json.Marshal(record)
 	return err

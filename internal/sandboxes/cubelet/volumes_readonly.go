@@ -44,7 +44,9 @@ func (c *Cubelet) installVersion(ctx context.Context, link *statelink.Link, stat
 	defer end()
 	draft := c.volumes.DraftPath()
 	defer removeDraft(draft)
-	receiver := statefiles.Receiver{Link: link, State: state, Paths: map[*hostpb.StateFile]string{files[0]: draft}, Store: c.images.StoreClient()}
+	receiver := statefiles.Receiver{
+		Link: link, State: state, Paths: map[*hostpb.StateFile]string{files[0]: draft}, Store: c.images.StoreClient(),
+	}
 	if err = receiver.Receive(ctx); err == nil {
 		err = c.volumes.Seal(ctx, m, draft)
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 // applyWarmPolicy applies cubelet.warm.templates and checkpoint_templates with the names that the
-// master resolved, so a pool follows its alias to a new template. held lists the artifacts on this
+// master resolved, so a pool follows its alias to a new template. present lists the artifacts on this
 // host.
-func (c *Cubelet) applyWarmPolicy(ctx context.Context, resolved []roleapi.WarmTemplate, held []string) {
+func (c *Cubelet) applyWarmPolicy(ctx context.Context, resolved []roleapi.WarmTemplate, present []string) {
 	minimums := c.cfg.Cubelet.Warm.Minimums()
 	if len(c.cfg.Cubelet.Warm.Names()) == 0 {
 		return
@@ -33,15 +33,17 @@ func (c *Cubelet) applyWarmPolicy(ctx context.Context, resolved []roleapi.WarmTe
 		if t.Refused == "" && slices.Contains(c.cfg.Cubelet.Warm.CheckpointTemplates, t.Name) {
 			checkpointed[t.TemplateID] = true
 		}
-		s, reason := c.warm.warmShape(t, held)
+		s, reason := c.warm.warmShape(t, present)
 		if reason == "" {
 			d := c.warm.demand[s]
 			d.floor = max(d.floor, minimums[t.Name])
 			c.warm.demand[s] = d
 			continue
 		}
-		if rejected[t.Name] = reason; c.warm.rejected[t.Name] != reason {
-			c.log.WarnContext(ctx, "cannot keep a warm pool for the template", slog.String("template_id", t.Name), slog.String("reason", reason))
+		rejected[t.Name] = reason
+		if c.warm.rejected[t.Name] != reason {
+			c.log.WarnContext(ctx, "cannot keep a warm pool for the template",
+				slog.String("template_id", t.Name), slog.String("reason", reason))
 		}
 	}
 	c.warm.rejected = rejected
@@ -62,10 +64,13 @@ func (p *warmPool) dropTemplates(templates []string) {
 }
 
 // warmShape returns the pool that serves plain creates of t, or why there can be none.
-func (p *warmPool) warmShape(t roleapi.WarmTemplate, held []string) (s shape, reason string) {
-	e := journal.Entry{Spec: journal.Spec{TemplateID: t.TemplateID, ArtifactID: t.ArtifactID, Writable: t.WritableBytes, OpenFiles: t.OpenFiles, HostGuest: t.HostGuest}}
+func (p *warmPool) warmShape(t roleapi.WarmTemplate, present []string) (s shape, reason string) {
+	e := journal.Entry{Spec: journal.Spec{
+		TemplateID: t.TemplateID, ArtifactID: t.ArtifactID, Writable: t.WritableBytes, OpenFiles: t.OpenFiles, HostGuest: t.HostGuest,
+	}}
 	e.Driver = cmp.Or(t.Driver, p.env.cfg.Cubelet.DefaultDriver)
-	e.Resources.MemBytes, e.Resources.MilliCPU = t.MemBytes, t.MilliCPU
+	e.Resources.MemBytes = t.MemBytes
+	e.Resources.MilliCPU = t.MilliCPU
 	switch can := p.env.capabilities(e.Driver); {
 	case t.Refused != "":
 		return s, t.Refused
@@ -73,7 +78,7 @@ func (p *warmPool) warmShape(t roleapi.WarmTemplate, held []string) (s shape, re
 		return s, "this host has no warm pools for driver " + e.Driver
 	case !can.WarmPools:
 		return s, can.Refuse("warm pools").Error()
-	case !slices.Contains(held, t.ArtifactID):
+	case !slices.Contains(present, t.ArtifactID):
 		return s, "this host does not have the template's artifact"
 	}
 	return p.env.shapeOf(e.Spec), ""

@@ -29,7 +29,7 @@ const (
 	evictionCooldown = 5 * time.Second
 )
 
-// shape holds the properties that are fixed once a sandbox has booted. A create can claim only a
+// shape contains the properties that are fixed once a sandbox has booted. A create can claim only a
 // warm sandbox of the same shape.
 type shape struct {
 	template, artifact string
@@ -42,14 +42,18 @@ type shape struct {
 }
 
 func (env *environment) shapeOf(e journal.Spec) shape {
-	s := shape{template: e.TemplateID, artifact: e.ArtifactID, driver: e.Driver, writable: e.Writable, openFiles: e.OpenFiles, standby: e.Standby, hostGuest: e.HostGuest}
+	s := shape{
+		template: e.TemplateID, artifact: e.ArtifactID, driver: e.Driver, writable: e.Writable,
+		openFiles: e.OpenFiles, standby: e.Standby, hostGuest: e.HostGuest,
+	}
 	if env.capabilities(e.Driver).Machine {
-		s.memBytes, s.cpus = e.Resources.MemBytes, max(1, (e.Resources.MilliCPU+999)/1000)
+		s.memBytes = e.Resources.MemBytes
+		s.cpus = max(1, (e.Resources.MilliCPU+999)/1000)
 	}
 	return s
 }
 
-// reservation returns the capacity that a warm sandbox of this shape holds.
+// reservation returns the capacity that a warm sandbox of this shape uses.
 func (s shape) reservation() host.Resources {
 	return host.Resources{MemBytes: cmp.Or(s.memBytes, warmMem), Slots: 1}
 }
@@ -57,7 +61,8 @@ func (s shape) reservation() host.Resources {
 // warmEligible reports whether a warm sandbox could serve e. Warm sandboxes have default privileges
 // and no host mounts, and not every driver supports them.
 func (env *environment) warmEligible(e journal.Spec) bool {
-	return e.Privileges == nil && len(e.HostMounts) == 0 && len(e.Volumes)+len(e.ReadOnlyVolumes) == 0 && env.capabilities(e.Driver).WarmPools
+	return e.Privileges == nil && len(e.HostMounts) == 0 &&
+		len(e.Volumes)+len(e.ReadOnlyVolumes) == 0 && env.capabilities(e.Driver).WarmPools
 }
 
 // demand tracks the create rate of one shape.
@@ -85,7 +90,8 @@ func (d demand) at(now time.Time) float64 {
 
 // record counts a create.
 func (d demand) record(now time.Time) demand {
-	d.level, d.last = d.at(now)+1, now
+	d.level = d.at(now) + 1
+	d.last = now
 	return d
 }
 
@@ -117,8 +123,10 @@ func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]i
 		}
 	}
 	slices.SortFunc(rows, func(a, b row) int {
-		return cmp.Or(cmp.Compare(b.level, a.level), b.last.Compare(a.last), cmp.Compare(a.template, b.template), cmp.Compare(a.artifact, b.artifact),
-			cmp.Compare(a.writable, b.writable), cmp.Compare(a.openFiles, b.openFiles), cmp.Compare(a.driver, b.driver), cmp.Compare(a.memBytes, b.memBytes), cmp.Compare(a.cpus, b.cpus),
+		return cmp.Or(cmp.Compare(b.level, a.level), b.last.Compare(a.last),
+			cmp.Compare(a.template, b.template), cmp.Compare(a.artifact, b.artifact),
+			cmp.Compare(a.writable, b.writable), cmp.Compare(a.openFiles, b.openFiles),
+			cmp.Compare(a.driver, b.driver), cmp.Compare(a.memBytes, b.memBytes), cmp.Compare(a.cpus, b.cpus),
 			cmp.Compare(strconv.FormatBool(a.hostGuest), strconv.FormatBool(b.hostGuest)))
 	})
 	given := map[shape]int{}
@@ -168,7 +176,8 @@ func (p *warmPool) recordDemandLocked(s shape, burst int) {
 	now := time.Now()
 	d := p.demand[s].record(now)
 	if burst > 0 && burst >= d.recentBurst(now) {
-		d.burst, d.burstAt = burst, now
+		d.burst = burst
+		d.burstAt = now
 	}
 	p.demand[s] = d
 	if len(p.demand) > maxShapes {
@@ -187,7 +196,8 @@ func (p *warmPool) recordDemandLocked(s shape, burst int) {
 func (p *warmPool) takeLocked(want shape) *Runner {
 	var found *Runner
 	for _, w := range p.ledger.pooled {
-		if w.state == warmIdle && !w.removingLocked() && w.shape == want && (found == nil || w.spec.CreatedAt.Before(found.spec.CreatedAt)) {
+		if w.state == warmIdle && !w.removingLocked() && w.shape == want &&
+			(found == nil || w.spec.CreatedAt.Before(found.spec.CreatedAt)) {
 			found = w
 		}
 	}
@@ -198,7 +208,7 @@ func (p *warmPool) takeLocked(want shape) *Runner {
 	return found
 }
 
-// idleReservation returns the capacity that a member of the pool holds. A warm sandbox uses none of its CPUs.
+// idleReservation returns the capacity that a member of the pool uses. A warm sandbox uses none of its CPUs.
 func (s *Runner) idleReservation() host.Resources {
 	if s.spec.TemplateID == "" { // it takes a startup checkpoint
 		return s.spec.Resources

@@ -61,7 +61,8 @@ func (p *warmPool) Next(now time.Time) (e journal.Entry, ok bool) {
 	best := shape{}
 	for s, n := range missing {
 		if n > 0 && (!ok || p.refillsFirstLocked(s, best, now)) {
-			best, ok = s, true
+			best = s
+			ok = true
 		}
 	}
 	one, free := best.reservation(), p.ledger.freeLocked()
@@ -87,7 +88,7 @@ func (p *warmPool) refillsFirstLocked(a, b shape, now time.Time) bool {
 	return p.demand[a].at(now) > p.demand[b].at(now)
 }
 
-func hasSpareMemory() bool {
+func hasFreeMemory() bool {
 	free, err := sysstat.Meminfo("MemAvailable")
 	return err == nil && free >= warmMem+warmMemReserve
 }
@@ -97,11 +98,13 @@ func (p *warmPool) boot(ctx context.Context, e journal.Entry) {
 	nw, err := p.env.nets.Reserve(e.ID)
 	if err != nil {
 		p.delayRefill(refillRetryDelay)
-		return // no address to spare
+		return // No address is free.
 	}
 	e.Network = nw
 	w := p.env.newRunner(e, starting)
-	w.box.Unnamed, w.box.OneCore, w.reserved = true, p.env.canPin(e.Driver), false
+	w.box.Unnamed = true
+	w.box.OneCore = p.env.canPin(e.Driver)
+	w.reserved = false
 	opCtx, cancel := context.WithTimeout(ctx, p.env.cfg.Cubelet.StartTimeout)
 	defer cancel()
 	opCtx, abort := context.WithCancelCause(opCtx)
@@ -135,7 +138,8 @@ func (p *warmPool) boot(ctx context.Context, e journal.Entry) {
 	case err != nil:
 		p.notBefore = time.Now().Add(refillRetryDelay)
 		if ctx.Err() == nil {
-			p.env.log.WarnContext(ctx, "failed to start a warm sandbox", slog.String("sandbox_id", w.id), slog.String("template_id", e.TemplateID), slog.String("error", err.Error()))
+			p.env.log.WarnContext(ctx, "failed to start a warm sandbox",
+				slog.String("sandbox_id", w.id), slog.String("template_id", e.TemplateID), slog.String("error", err.Error()))
 		}
 		w.terminateLocked(err.Error(), nil)
 	default:

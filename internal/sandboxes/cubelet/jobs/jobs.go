@@ -1,4 +1,4 @@
-// Package jobs holds the cubelet's background loops. Each is a type that decides when to act, and
+// Package jobs contains the cubelet's background loops. Each is a type that decides when to act, and
 // reaches the host only through its fields. A job holds no lock while it calls them.
 package jobs
 

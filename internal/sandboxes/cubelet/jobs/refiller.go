@@ -23,7 +23,7 @@ type Pool interface {
 type Refiller struct {
 	Pool      Pool
 	Wake      <-chan struct{} // triggers an early pass
-	HasMemory func() bool     // whether the machine can spare the memory for one more
+	HasMemory func() bool     // whether the machine has the memory for one more
 	Boot      func(context.Context, journal.Entry)
 }
 

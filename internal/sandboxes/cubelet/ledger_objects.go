@@ -27,8 +27,10 @@ func (l *ledger) checkVolumesLocked(e journal.Entry) (newBytes int64, err error)
 			newBytes += m.Bytes
 		default:
 			return 0, &fault.Error{
-				Code: fault.VolumeLost, Message: fmt.Sprintf("host %s does not have volume %s in %s", l.nodeID, m.ID, filepath.Join(l.dir, "volumes")),
-				Remedy: "bring the host back with its data directory; or wait until the volume is LOST, and run `paddock volume restore` if it has a durable copy",
+				Code:    fault.VolumeLost,
+				Message: fmt.Sprintf("host %s does not have volume %s in %s", l.nodeID, m.ID, filepath.Join(l.dir, "volumes")),
+				Remedy: "bring the host back with its data directory; or wait until the volume is LOST, " +
+					"and run `paddock volume restore` if it has a durable copy",
 			}
 		}
 	}
@@ -95,7 +97,7 @@ func (l *ledger) neededArtifactsLocked() map[string]bool {
 	return l.artifactsLocked(func(*Runner) bool { return true })
 }
 
-// artifactsLocked is neededArtifactsLocked if only some sandboxes count.
+// artifactsLocked returns the artifacts that the host needs, if only the sandboxes for which counts is true stay.
 func (l *ledger) artifactsLocked(counts func(*Runner) bool) map[string]bool {
 	needed := map[string]bool{}
 	maps.Copy(needed, l.warmArtifacts)
@@ -114,7 +116,8 @@ func (l *ledger) artifactsLocked(counts func(*Runner) bool) map[string]bool {
 	return needed
 }
 
-// busyArtifactsLocked adds the artifacts of warm sandboxes, whose eviction takes time.
+// busyArtifactsLocked returns the artifacts that cannot be evicted at once. Those are the needed ones, and those of
+// warm sandboxes, whose removal takes time.
 func (l *ledger) busyArtifactsLocked() map[string]bool {
 	busy := l.neededArtifactsLocked()
 	for _, w := range l.pooled {
@@ -133,7 +136,7 @@ func (l *ledger) writerLocked(ids ...string) *transfer {
 	return nil
 }
 
-// abortUploadsLocked must precede every change to the saved files of an object.
+// abortUploadsLocked stops the uploads of an object. It must precede every change to the object's saved files.
 func (l *ledger) abortUploadsLocked(id string) {
 	for _, t := range l.transfers {
 		if !t.writes && slices.Contains(t.ids, id) {
