@@ -190,7 +190,7 @@ func (r *resumer) awaitReports(ctx context.Context) error {
 	}
 	if time.Now().After(r.reportsDue) || r.delays.Wait(ctx) != nil {
 		r.ReportsAwaited = true
-		return nil
+		return nil //nolint:nilerr // The next step fails the call with the lack of room.
 	}
 	r.Known = false
 	r.Moves = 0
