@@ -76,7 +76,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No guard runs on the Kubernetes node of host {{ $labels.host_id }}."
+          summary: "No guard protects the Kubernetes node of host {{ $labels.host_id }}."
           description: A provider's upgrade would delete the node with its sandboxes. Run `paddock doctor --services` in a master's pod to see why.
 
       - alert: PaddockNodeProtectionUnknown

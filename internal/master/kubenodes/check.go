@@ -6,17 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // Check makes each call that the master makes to the Kubernetes API, with writes as dry runs. Those pass through
-// admission and quotas too. It then fails if the guards of a node do not protect it.
-func Check(ctx context.Context, credentials, namespace string) error {
+// admission and quotas too. It then fails if one of the hosts lacks a guard, or if the guards of a node do not protect it.
+func Check(ctx context.Context, credentials, namespace string, hosts []client.Host) error {
 	a, err := connect(credentials, namespace)
 	if err != nil {
 		return err
@@ -25,7 +27,7 @@ func Check(ctx context.Context, credentials, namespace string) error {
 	a.writeQuery = "?dryRun=All"
 	templates, errTemplates := list[podTemplate](ctx, a, a.namespaced+"podtemplates")
 	pods, errPods := list[pod](ctx, a, a.namespaced+"pods")
-	_, errNodes := list[node](ctx, a, "nodes?limit=1")
+	nodes, errNodes := list[*node](ctx, a, "nodes")
 	errs := []error{errTemplates, errPods, errNodes, a.deletePod(ctx, id.New("absent-"))}
 	for _, t := range templates {
 		errs = append(errs, a.createPod(ctx, t, ""))
@@ -40,6 +42,9 @@ func Check(ctx context.Context, credentials, namespace string) error {
 		}
 	}
 	guards := map[string][]pod{}
+	for _, name := range neededNodes(hosts, nodes) {
+		guards[name] = nil
+	}
 	for _, p := range pods {
 		if p.Metadata.Labels[componentLabel] == guard && p.Metadata.DeletionTimestamp == "" {
 			guards[p.Spec.NodeName] = append(guards[p.Spec.NodeName], p)
@@ -48,10 +53,42 @@ func Check(ctx context.Context, credentials, namespace string) error {
 	return cmp.Or(checkRunning(guards, namespace), checkBudget(ctx, a, guards, namespace))
 }
 
+// neededNodes returns the names of the nodes whose hosts have not been drained.
+func neededNodes(hosts []client.Host, nodes []*node) (names []string) {
+	byName := map[string]*node{}
+	for _, n := range nodes {
+		byName[n.Metadata.Name] = n
+	}
+	var members []*member
+	for _, h := range hosts {
+		m := &member{health: host.Health(h.Health), released: h.Drain != nil && h.Drain.State == string(host.Drained)}
+		m.ID = host.ID(h.NodeID)
+		m.HeartbeatAt, _ = time.Parse(time.RFC3339, h.HeartbeatAt) // the master has formatted it
+		members = append(members, m)
+	}
+	assignNodes(members, byName)
+	for _, m := range members {
+		if m.node != nil && !m.released {
+			names = append(names, m.node.Metadata.Name)
+		}
+	}
+	return names
+}
+
 func checkRunning(guards map[string][]pod, namespace string) error {
 	exposed := slices.DeleteFunc(slices.Sorted(maps.Keys(guards)), func(node string) bool { return protected(guards[node]) })
 	if len(exposed) == 0 {
 		return nil
+	}
+	var total string
+	if len(exposed) > 1 {
+		total = fmt.Sprintf("; %d nodes in all have no guard that runs", len(exposed))
+	}
+	if len(guards[exposed[0]]) == 0 {
+		return &fault.Error{
+			Code: fault.PeerUnavailable, Message: "node " + exposed[0] + " is not protected, because it has no guard" + total,
+			Remedy: "look for `failed to protect or request Kubernetes nodes` in the masters' logs, and run `kubectl -n " + namespace + " get events`",
+		}
 	}
 	p := guards[exposed[0]][0]
 	reason, detail := cmp.Or(p.Status.Reason, "not started"), p.Status.Message
@@ -60,31 +97,20 @@ func checkRunning(guards map[string][]pod, namespace string) error {
 	}
 	message := fmt.Sprintf("node %s is not protected, because its guard %s does not run (%s)",
 		exposed[0], p.Metadata.Name, strings.TrimSuffix(reason+": "+fault.Clip(detail, 300), ": "))
-	if len(exposed) > 1 {
-		message += fmt.Sprintf("; %d nodes in all have no guard that runs", len(exposed))
-	}
 	return &fault.Error{
-		Code: fault.PeerUnavailable, Message: message,
+		Code: fault.PeerUnavailable, Message: message + total,
 		Remedy: "run `kubectl -n " + namespace + " describe pod " + p.Metadata.Name + "`; if it cannot pull its image, copy the Secrets of image.pullSecrets to that namespace",
 	}
 }
 
-// checkBudget tries an eviction as a dry run. All guards share one budget, so one of them is enough.
 func checkBudget(ctx context.Context, a *api, guards map[string][]pod, namespace string) error {
-	all := slices.Concat(slices.Collect(maps.Values(guards))...)
-	i := slices.IndexFunc(all, pod.running)
-	if i < 0 {
-		return nil
-	}
-	name := all[i].Metadata.Name
-	body := fmt.Appendf(nil, `{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":%q}}`, name)
-	err := a.call(ctx, http.MethodPost, a.namespaced+"pods/"+name+"/eviction"+a.writeQuery, body, nil)
-	if errors.Is(err, errNotNow) || errors.Is(err, errNotFound) {
+	name, err := evictableGuard(ctx, a, guards)
+	if name == "" && err == nil {
 		return nil
 	}
 	return &fault.Error{
 		Code: fault.PeerUnavailable, Message: "the budget of namespace " + namespace,
-		Cause:  cmp.Or(err, errors.New("the API server would evict the guard "+name+", so no node is protected")),
-		Remedy: "run `helm upgrade` to apply the chart's roles, disruption budget and PodTemplates",
+		Cause:  cmp.Or(err, errors.New("the API server would evict the guard "+name+", so the nodes are not protected")),
+		Remedy: "apply the chart's roles, disruption budget and PodTemplates; then no guard may be ready in `kubectl -n " + namespace + " get pods -o wide`, so find out why the master has not replaced one that is",
 	}
 }

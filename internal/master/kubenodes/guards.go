@@ -3,11 +3,43 @@ package kubenodes
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"net/http"
 	"slices"
 )
 
 // protected reports whether one of a node's guards runs. The API server evicts a pending pod whatever its budget says.
 func protected(guards []pod) bool { return slices.ContainsFunc(guards, pod.running) }
+
+// evictableGuard tries an eviction as a dry run, and returns the guard's name if the API server would allow it. All guards share
+// one budget, so one try is enough. It prefers a gated guard, because the budget may protect a single ready guard and no other.
+func evictableGuard(ctx context.Context, a *api, guards map[string][]pod) (string, error) {
+	running := slices.DeleteFunc(slices.Concat(slices.Collect(maps.Values(guards))...), func(p pod) bool { return !p.running() })
+	if len(running) == 0 {
+		return "", nil
+	}
+	name := running[max(0, slices.IndexFunc(running, pod.gated))].Metadata.Name
+	body := fmt.Appendf(nil, `{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":%q}}`, name)
+	switch err := a.call(ctx, http.MethodPost, a.namespaced+"pods/"+name+"/eviction?dryRun=All", body, nil); {
+	case errors.Is(err, errNotNow), errors.Is(err, errNotFound):
+		return "", nil
+	case err != nil:
+		return "", err
+	}
+	return name, nil
+}
+
+// budgetFails reports whether a ready guard meets the budget, which lets the gated guards be evicted. It asks the API server
+// only while both kinds exist.
+func (s *state) budgetFails(ctx context.Context, a *api) (bool, error) {
+	all := slices.Concat(slices.Collect(maps.Values(s.guards))...)
+	if !slices.ContainsFunc(all, pod.gated) || !slices.ContainsFunc(all, func(p pod) bool { return p.running() && !p.gated() }) {
+		return false, nil
+	}
+	name, err := evictableGuard(ctx, a, s.guards)
+	return name != "", err
+}
 
 // renewGuards looks after the nodes that are needed and already have a guard.
 func (s *state) renewGuards(ctx context.Context, a *api, needed map[*node]bool) error {

@@ -1,6 +1,8 @@
 package autoscale
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -33,6 +35,27 @@ func (k *kubernetes) awaitBudget(want ...string) {
 	k.t.Helper()
 	k.await(`kubectl -n paddock-nodes get pdb paddock -o jsonpath='min={.spec.minAvailable} pods={.status.expectedPods} allowed={.status.disruptionsAllowed}'`, want...)
 }
+
+// writeOldGuard writes old.json, a guard without a readiness gate as 0.5.0 made them, for a node without a host.
+func (k *kubernetes) writeOldGuard() {
+	const get = "kubectl -n paddock-nodes get podtemplate guard -o jsonpath="
+	spec := regexp.MustCompile(`"readinessGates":\[.*?\]`).ReplaceAllString(k.sh(get+"{.template.spec}"), `"nodeName":"old"`)
+	metadata := `{"name": "old", "namespace": "paddock-nodes", "labels": ` + k.sh(get+"{.template.metadata.labels}") + "}"
+	must(k.t, os.WriteFile(filepath.Join(k.dir, "old.json"), []byte(`{"apiVersion": "v1", "kind": "Pod", "metadata": `+metadata+`, "spec": `+spec+"}"), 0o600))
+}
+
+// refuseGuards is a policy that admits no pod that names its node. The dry runs of doctor name none.
+const refuseGuards = `apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: refuse}
+spec:
+  matchConstraints: {resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]}
+  validations: [{expression: "!has(object.spec.nodeName)"}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: refuse}
+spec: {policyName: refuse, validationActions: [Deny]}`
 
 func wantDoctor(t *testing.T, c *cluster.Cluster, want string, env ...string) {
 	t.Helper()
@@ -71,10 +94,8 @@ func TestANodeIsProtectedOrTheOperatorKnows(t *testing.T) {
 	wantDoctor(t, c, `(?s)FAILED +kubernetes.*node host0 is not protected.*ImagePull`)
 	awaitMetric(unprotected, 1)
 
-	// The chart copies the Secret, and keeps a copy that the operator has made.
-	k.sh(createSecret + "-n paddock pull; " + createSecret + "-n paddock own; " + createSecret + "-n paddock-nodes own")
-	k.sh(upgrade + "'image.pullSecrets={pull,own}'")
-	k.sh(upgrade + "image.pullSecrets={pull}; kubectl -n paddock-nodes delete secret own; kubectl -n paddock-nodes get secret pull")
+	// The chart copies the Secret.
+	k.sh(createSecret + "-n paddock pull; " + upgrade + "image.tag=latest")
 	k.awaitGuards(running, running)
 	awaitMetric(unprotected, 0)
 	k.wantProtected("host0")
@@ -82,8 +103,14 @@ func TestANodeIsProtectedOrTheOperatorKnows(t *testing.T) {
 	// AKS refuses to upgrade unless the minimum is below the number of pods.
 	k.awaitBudget("min=1", "pods=2", "allowed=0")
 
-	// Guards that run stay until their successors do.
+	// The operator can then keep a Secret there, which an upgrade leaves alone. Guards that run stay until their successors do.
+	const ownSecret = "kubectl -n paddock-nodes get secret pull -o yaml"
+	own := k.sh("kubectl -n paddock-nodes delete secret pull --ignore-not-found >&2; " + createSecret + "-n paddock-nodes pull >&2; " + ownSecret)
 	k.sh(upgrade + "image.tag=missing")
+	if got := k.sh(ownSecret); got != own {
+		t.Errorf("the operator's Secret has changed from\n%s\nto\n%s", own, got)
+	}
+	k.await("kubectl -n paddock-nodes get podtemplate guard -o jsonpath='{..imagePullSecrets[*].name}'", "pull", "paddock-copy-of-pull")
 	k.awaitGuards(running, running, starting, starting)
 	k.wantProtected("host0")
 	wantDoctor(t, c, doctorOK)
@@ -99,9 +126,32 @@ func TestANodeIsProtectedOrTheOperatorKnows(t *testing.T) {
 	k.wantProtected("host0")
 	k.awaitGuards(running, running)
 	k.awaitBudget("min=100000", "pods=2", "allowed=0")
+
+	// One of them that remains does no harm under that budget. It meets the new one, which helm template applies at once.
+	k.writeOldGuard()
+	k.sh(`kubectl create -f old.json
+kubectl patch -f old.json --subresource=status -p '{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}'`)
+	k.awaitBudget("min=100000", "pods=3", "allowed=0")
+	wantDoctor(t, c, doctorOK)
+	awaitMetric(unprotected, 0)
+	k.sh(`kubectl -n paddock-nodes patch pdb paddock -p '{"spec": {"minAvailable": 1}}'`)
+	c.Eventually("an eviction", func() bool { return k.evict("host0", "Running") == nil })
+	wantDoctor(t, c, `(?s)FAILED +kubernetes.*would evict the guard guard-`)
+	awaitMetric(unprotected, 1)
+	k.sh("kubectl delete -f old.json")
+	awaitMetric(unprotected, 0)
 	k.sh(upgrade + "image.tag=latest")
 	k.awaitBudget("min=1", "pods=2", "allowed=0")
 	k.wantProtected("host0")
+
+	// A node that gets no guard at all fails doctor, unless its host is drained.
+	k.sh("echo '" + refuseGuards + "' | kubectl create -f -")
+	k.await("kubectl create --dry-run=server -f old.json 2>&1 | grep -o denied", "denied")
+	k.sh("kubectl -n paddock-nodes delete pods --all")
+	awaitMetric(unprotected, 1)
+	wantDoctor(t, c, `(?s)FAILED +kubernetes.*node host0 is not protected, because it has no guard`)
+	c.Must("host", "drain", "host0", "--wait")
+	wantDoctor(t, c, doctorOK)
 
 	// A master that cannot see the guards says so.
 	wantDoctor(t, c, `(?s)FAILED +kubernetes.*cannot list resource "podtemplates".*cannot delete`, "PADDOCK_KUBERNETES_NAMESPACE=default")

@@ -20,16 +20,16 @@ func checkServices(ctx context.Context, a *cli.App) []finding {
 	if err != nil { // without the proxy and the CA, other results would mislead
 		return list
 	}
-	registered, unlisted := registeredServices(ctx, a, l.Config)
-	for _, r := range servicecheck.Run(ctx, slices.Concat(servicecheck.Configured(l.Config), servicecheck.Defaults(l.Config), registered)) {
+	registered, hosts, unlisted := registeredServices(ctx, a, l.Config)
+	for _, r := range servicecheck.Run(ctx, slices.Concat(servicecheck.Configured(l.Config, hosts), servicecheck.Defaults(l.Config), registered)) {
 		ok := r.Remedy == ""
 		list = append(list, finding{Check: r.Name, OK: ok, Needed: ok || r.Needed(), Tenant: r.Tenant, Detail: r.Detail, Remedy: r.Remedy})
 	}
 	return append(list, unlisted...)
 }
 
-// registeredServices asks the server. It returns a note for each kind that it could not list.
-func registeredServices(ctx context.Context, a *cli.App, c config.Config) (checks []servicecheck.Check, notes []finding) {
+// registeredServices asks the server, on Kubernetes also for its hosts. It returns a note for each kind that it could not list.
+func registeredServices(ctx context.Context, a *cli.App, c config.Config) (checks []servicecheck.Check, hosts []client.Host, notes []finding) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var ofWebhooks []servicecheck.Check
@@ -46,5 +46,11 @@ func registeredServices(ctx context.Context, a *cli.App, c config.Config) (check
 		checks, err = servicecheck.OfRuns(ctx, api, c)
 		return err
 	}))
-	return append(checks, ofWebhooks...), notes
+	if c.Master.KubernetesNamespace != "" {
+		note("hosts without guards", a.WithClient(func(api *client.Client) (err error) {
+			hosts, err = api.ListHosts(ctx)
+			return err
+		}))
+	}
+	return append(checks, ofWebhooks...), hosts, notes
 }

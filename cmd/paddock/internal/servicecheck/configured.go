@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/kubenodes"
 	"github.com/paddock-dev/paddock/internal/master/sso"
@@ -23,8 +24,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/workspacehttp"
 )
 
-// Configured returns a check for each service that the configuration names.
-func Configured(c config.Config) (list []Check) {
+// Configured returns a check for each service that the configuration names. The Kubernetes check expects a guard for each of nodeHosts.
+func Configured(c config.Config, nodeHosts []client.Host) (list []Check) {
 	add := func(check Check, detail string, try func(context.Context) error) {
 		check.Try = func(ctx context.Context) (string, error) { return detail, try(ctx) }
 		list = append(list, check)
@@ -68,7 +69,7 @@ func Configured(c config.Config) (list []Check) {
 	}
 	if m := c.Master; m.KubernetesNamespace != "" {
 		add(Check{Name: "kubernetes", Direct: true}, "the master has its permissions, and the guards protect their nodes", func(ctx context.Context) error {
-			return kubenodes.Check(ctx, m.KubernetesCredentials, m.KubernetesNamespace)
+			return kubenodes.Check(ctx, m.KubernetesCredentials, m.KubernetesNamespace, nodeHosts)
 		})
 	}
 	hosts := slices.DeleteFunc(slices.Clone(c.TemplateCenter.TenantRegistries), func(host string) bool { return strings.Contains(host, "*") })

@@ -4,7 +4,7 @@
 automountServiceAccountToken: false
 {{- /* Service variables would begin with PADDOCK_, like settings. */}}
 enableServiceLinks: false
-{{- with (first .).Values.image.pullSecrets }}
+{{- with get $v "pullSecrets" | default (first .).Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ quote . }}

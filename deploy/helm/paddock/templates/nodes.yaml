@@ -67,15 +67,16 @@ kind: ClusterRoleBinding
 metadata: {{ $global }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ quote $namespace }}}
 subjects: [{{ $master }}]
-{{- /* A pod can use only the pull secrets of its own namespace. A copy that someone else has made there is left alone. */}}
+{{- /* A pod can use only the pull secrets of its own namespace. The chart's copy has another name, so that Helm never changes or deletes a Secret that the operator keeps there. */}}
+{{- $pullSecrets := list }}
 {{- range $name := $.Values.image.pullSecrets | default list | uniq }}
-{{- $original := lookup "v1" "Secret" $.Release.Namespace $name }}
-{{- $copy := lookup "v1" "Secret" $namespace $name }}
-{{- if and $original (or (not $copy) (eq (dig "metadata" "labels" "app.kubernetes.io/component" "" $copy) "nodes")) }}
+{{- $copy := print "paddock-copy-of-" $name }}
+{{- $pullSecrets = concat $pullSecrets (list $name $copy) }}
+{{- with $original := lookup "v1" "Secret" $.Release.Namespace $name }}
 ---
 apiVersion: v1
 kind: Secret
-metadata: {{ dict "name" $name "namespace" $namespace "labels" $labels | toJson }}
+metadata: {{ dict "name" $copy "namespace" $namespace "labels" $labels | toJson }}
 type: {{ quote $original.type }}
 data: {{ toJson $original.data }}
 {{- end }}
@@ -111,7 +112,7 @@ template:
       cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
       karpenter.sh/do-not-disrupt: "true"
   spec:
-    {{- include "paddock.pod" (list $ $placement) | nindent 4 }}
+    {{- include "paddock.pod" (list $ (set $placement "pullSecrets" $pullSecrets)) | nindent 4 }}
     {{- if eq $name "guard" }}
     readinessGates: [{conditionType: paddock.dev/never-ready}]
     {{- end }}
