@@ -39,7 +39,7 @@ func registeredServices(ctx context.Context, a *cli.App, c config.Config) (check
 		}
 	}
 	note("webhooks", a.WithClient(func(api *client.Client) (err error) {
-		ofWebhooks, err = servicecheck.OfWebhooks(ctx, api, c.Controller)
+		ofWebhooks, err = servicecheck.OfWebhooks(ctx, api, c)
 		return err
 	}))
 	note("models and git", a.WithWorkspaces(func(api *workspaces.Client) (err error) {

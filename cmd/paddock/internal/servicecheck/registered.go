@@ -56,7 +56,7 @@ func tryModel(ctx context.Context, api *workspaces.Client, name string) (string,
 }
 
 // OfWebhooks returns checks of the servers that receive events.
-func OfWebhooks(ctx context.Context, api *client.Client, c config.Controller) ([]Check, error) {
+func OfWebhooks(ctx context.Context, api *client.Client, c config.Config) ([]Check, error) {
 	hooks, err := api.ListWebhooks(ctx)
 	var receivers []server
 	for _, h := range hooks {
@@ -64,13 +64,24 @@ func OfWebhooks(ctx context.Context, api *client.Client, c config.Controller) ([
 			continue
 		}
 		kind := Check{Name: "webhooks"}
-		chosenByOperator := h.AllTenants || h.CreatedBy != nil && h.CreatedBy.Operator
-		if !chosenByOperator {
+		if !addedByOperator(h, c.WorkspaceAPI.Tenant) {
 			kind.Tenant, kind.TenantRemedy = cmp.Or(h.Tenant, h.TenantID), "the tenant can see the cause with `paddock webhook test "+h.WebhookID+"`"
 		}
 		receivers = append(receivers, server{kind, h.URL})
 	}
-	return reach(receivers, func() (*outbound.Transport, error) { return webhooks.NewTransport(c.AllowedAddresses) }), err
+	return reach(receivers, func() (*outbound.Transport, error) { return webhooks.NewTransport(c.Controller.AllowedAddresses) }), err
+}
+
+// addedByOperator reports whether an operator added a webhook. Version 0.4.0 recorded no maker, so its webhooks count
+// as the operator's if they are in the operator's tenant.
+func addedByOperator(h client.Webhook, operatorTenant string) bool {
+	if h.AllTenants {
+		return true
+	}
+	if h.CreatedBy == nil {
+		return h.Tenant == operatorTenant
+	}
+	return h.CreatedBy.Operator
 }
 
 // server is a URL to try. Its check still lacks Try, and the host at the end of its name.
