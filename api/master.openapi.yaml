@@ -9510,6 +9510,9 @@ components:
           type: object
           additionalProperties:
             $ref: "#/components/schemas/Needs"
+        runsc:
+          description: The installed version of runsc, on which new sandboxes start. Cubelets up to 0.5.0 do not report it.
+          type: string
       required:
         - arch
     ResumeRequest:

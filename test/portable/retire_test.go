@@ -2,11 +2,13 @@ package portable
 
 import (
 	"database/sql"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/test/portable/rig"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -19,7 +21,8 @@ func nextRuntime(t *testing.T, c *rig.Cluster) string {
 	return "PADDOCK_RUNSC=" + wrapper
 }
 
-// The runtime is retired while the host that has its memory is down. That host returns, and is then replaced with a new one.
+// The runtime is retired while the host that has its memory is down. That host returns, and is then replaced with a new
+// one, which at first has the retired version installed.
 func TestARetiredRuntimeReturnsOnNoHost(t *testing.T) {
 	tier.Long(t)
 	const retired = "was retired for the whole installation"
@@ -45,6 +48,10 @@ func TestARetiredRuntimeReturnsOnNoHost(t *testing.T) {
 
 	c.Master.Start(next)
 	wantRefusal("installed one of the hosts "+h.ID, "runtime", "retire", "--everywhere", "--force", old)
+	h.PowerOff()
+	wantRefusal("installed one of the hosts "+h.ID, "runtime", "retire", "--everywhere", "--force", old)
+	h.Boot(next)
+	h.Await("healthy")
 	h.PowerOff()
 	needs, warning, err := c.Try("runtime", "list", "--everywhere")
 	c.Check(err)
@@ -74,6 +81,16 @@ func TestARetiredRuntimeReturnsOnNoHost(t *testing.T) {
 
 	c.Eventually("the removal of "+h.ID, func() error { _, _, err := c.Try("host", "remove", "--force", h.ID); return err })
 	c.Master.Start(next)
+	h.Boot()
+	c.Eventually("the reason why "+h.ID+" is not ready", func() error {
+		shown, err := c.API.GetHost(t.Context(), h.ID)
+		if err == nil && (shown.Health != string(host.NotReady) || !strings.Contains(shown.Reason, retired)) {
+			err = fmt.Errorf("it is %s (%s)", shown.Health, shown.Reason)
+		}
+		return err
+	})
+	wantRefusal("no_host", "sandbox", "create", rig.Template, "--cpu", "1", "--memory", "128Mi")
+	h.PowerOff()
 	h.Boot(next)
 	h.Await("healthy")
 	wantRefusal(retired, "sandbox", "resume", id)

@@ -118,12 +118,14 @@ func TestARuntimeIsRetiredEverywhere(t *testing.T) {
 	r.wantRefusal(retired, "sandbox", "rollback", r.paused, r.snapshot)
 	r.shell(r.paused, "cat /dev/shm/note") // The refused rollback has not stopped it.
 
-	// The sandbox that still runs on the version keeps working, and keeps its files.
+	// The sandbox that still runs on the version cannot save memory that no host would restore. It keeps working.
+	r.wantRefusal("runtime_retired", "sandbox", "pause", r.running)
+	r.wantRefusal("runtime_retired", "sandbox", "snapshot", r.running)
 	r.shell(r.running, "cat /dev/shm/note; echo file >/file")
-	r.run("sandbox", "pause", r.running)
-	r.wantRefusal(retired, "sandbox", "resume", r.running)
-	r.run("sandbox", "resume", "--files-only", r.running)
+	r.run("sandbox", "pause", "--memory=false", r.running)
+	r.run("sandbox", "resume", r.running)
 	r.shell(r.running, "cat /file")
+	r.run("sandbox", "pause", r.running)              // It now runs on the installed version.
 	r.run("runtime", "retire", "--everywhere", r.old) // A repetition needs no force.
 	r.run("sandbox", "delete", r.paused, r.running)
 }

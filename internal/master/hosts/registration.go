@@ -123,14 +123,14 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	shared := installdb.WillCompare(store.WillRead(ctx, id), installdb.Host(id))
 	err = masterdb.RetryConflicts(ctx, func() error {
 		return svc.DB.UpdateReport(shared, func(tx *store.Tx) (err error) {
-			stored, err = svc.storeHeartbeat(r, tx, id, req, status)
+			stored, err = svc.storeHeartbeat(r, tx, id, req, status, retired)
 			return err
 		})
 	})
 	if err != nil {
 		return resp, err
 	}
-	svc.Fleet.ObserveHeartbeat(id, status)
+	svc.Fleet.ObserveHeartbeat(id, unlessRetired(status, stored.Runsc, retired))
 	svc.Egress.Refresh(ctx, id, req.Secrets)
 	svc.Lifecycle.PauseIdle(ctx, id, req.Idle)
 	if req.Sleepers.Excess > 0 && status.Sleepers.Stay == "" {
@@ -156,7 +156,7 @@ type storedHeartbeat struct {
 }
 
 func (svc *Service) storeHeartbeat(
-	r *http.Request, tx *store.Tx, id host.ID, req roleapi.HostStatusRequest, status host.Status,
+	r *http.Request, tx *store.Tx, id host.ID, req roleapi.HostStatusRequest, status host.Status, retired []string,
 ) (h storedHeartbeat, err error) {
 	ctx := r.Context()
 	if err := svc.admit(r, tx, id); err != nil {
@@ -176,6 +176,7 @@ func (svc *Service) storeHeartbeat(
 			return h, err
 		}
 	}
+	status = unlessRetired(status, h.Runsc, retired)
 	// A host may send only a digest of its artifacts. If that does not match the stored list, the response makes it
 	// send the whole list.
 	same := req.SameArtifacts != ""
@@ -191,6 +192,16 @@ func (svc *Service) storeHeartbeat(
 	}
 	h.mark, err = svc.compareMark(ctx, tx, id, req.HostOrigin)
 	return h, err
+}
+
+// unlessRetired returns a host's status, which is not ready if its installed runsc was retired for the whole
+// installation. The master decides this, because cubelets up to 0.5.0 know nothing of such retirements.
+func unlessRetired(s host.Status, installed string, retired []string) host.Status {
+	if slices.Contains(retired, installed) {
+		s.Ready = false
+		s.Reason = "its installed runtime " + installed + " was retired for the whole installation; upgrade Paddock on this host"
+	}
+	return s
 }
 
 func statusOf(q roleapi.HostStatusRequest) host.Status {

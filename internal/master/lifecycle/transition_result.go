@@ -182,9 +182,9 @@ func (svc *Service) applyResult(
 		l.Pending.CountedFailures = pending.CountedFailures
 		l.Pending.RetryUS = s.ExpiresAt.UnixMicro()
 		// An operator can fix a full or failed disk without data loss, and a lost response may have
-		// reported one. Nested networks do not prevent the last attempt, which saves only the files.
+		// reported one. Nested networks and a retired runtime do not prevent the last attempt, which saves only the files.
 		if isDefinitive(cause) && !errors.Is(cause, fault.DiskFull) &&
-			!errors.Is(cause, fault.DiskFailed) && !errors.Is(cause, fault.NestedNetworks) {
+			!errors.Is(cause, fault.DiskFailed) && !errors.Is(cause, fault.NestedNetworks) && !errors.Is(cause, fault.RuntimeRetired) {
 			l.Pending.CountedFailures++
 		}
 	}

@@ -88,6 +88,12 @@ func (s *survey) readDatabase(ctx context.Context, tx *store.Tx) error {
 	retired, errRetired := durabledb.RetiredVersions(ctx, tx)
 	memory, errMemory := durabledb.ListSavedMemory(ctx, tx)
 	s.hosts, s.now = hosts, tx.Now
+	for _, h := range hosts { // A host that cannot be asked has still registered its version.
+		if version := h.Restore.InstalledRunsc(); host.IsOwnRunsc(version) {
+			u := s.of(version)
+			u.installedOn = append(u.installedOn, string(h.ID))
+		}
+	}
 	for _, version := range stored {
 		s.of(version)
 	}
@@ -135,7 +141,7 @@ func (s *survey) view(version string) client.Runtime {
 	})
 	listed := append([]client.RuntimeUse{}, all[:min(len(all), maxListed)]...)
 	return client.Runtime{
-		Version: version, Retired: u.retired, InstalledOn: slices.Sorted(slices.Values(u.installedOn)),
+		Version: version, Retired: u.retired, InstalledOn: slices.Compact(slices.Sorted(slices.Values(u.installedOn))),
 		NeededBy: listed, Omitted: len(all) - len(listed),
 	}
 }

@@ -163,7 +163,7 @@ func (c *Cubelet) BanRuntime(version string) error {
 // checkBan fails if the driver would refuse memory of this version as retired. A rollback must know that
 // before it stops the sandbox.
 func (c *Cubelet) checkBan(version string) error {
-	if slices.Contains(runtimeStore(c.dir).Banned(), version) && !slices.Contains(c.restorable().Runtimes, version) {
+	if slices.Contains(runtimeStore(c.dir).Banned(), version) {
 		return host.RuntimeRetired(version)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -90,6 +91,9 @@ func (c *Cubelet) tryTransfer(ctx context.Context, t *transfer, admitLocked func
 func (env *environment) restorable() *host.Restore {
 	r := &host.Restore{Arch: goruntime.GOARCH, Guests: true, Areas: true, Saves: map[string]host.Needs{}}
 	_, r.TakesRuntimes = env.drivers[host.DriverRunsc]
+	if d, ok := env.drivers[host.DriverRunsc].(*runsc.Driver); ok {
+		r.Runsc = d.InstalledVersion()
+	}
 	r.Retired = runtimeStore(env.dir).Retired()
 	for _, name := range host.Drivers() {
 		if !env.capabilities(name).SavesMemory {

@@ -8,6 +8,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
 
+// FirstRunsc is the version of runsc in the releases that recorded none. Later builds bundle it.
+const FirstRunsc = "paddock-v0.0.0-20260905035102-160fafc42237"
+
 var ownRunsc = lazyregexp.New(`^paddock-[\w.+-]{1,90}$`)
 
 // IsOwnRunsc reports whether version names one of Paddock's builds of runsc. Such a name is safe in a path.
@@ -33,6 +36,24 @@ type Restore struct {
 	Retired       []string `json:"retired_runtimes,omitempty"` // the versions that it does not accept
 	// Saves has, by driver, what memory that this host saves requires of others.
 	Saves map[string]Needs `json:"saves,omitempty"`
+	// Runsc is the installed version of runsc, on which new sandboxes start. Cubelets up to 0.5.0 do not report it.
+	Runsc string `json:"runsc,omitempty"`
+}
+
+// InstalledRunsc returns the version of runsc on which the host starts sandboxes, or "" if that is unknown.
+// For a cubelet that does not report it, it is known if the host has only one version besides the bundled one.
+func (r *Restore) InstalledRunsc() string {
+	if r == nil {
+		return ""
+	}
+	if r.Runsc != "" {
+		return r.Runsc
+	}
+	candidates := slices.DeleteFunc(slices.Clone(r.Runtimes), func(v string) bool { return !IsOwnRunsc(v) || v == FirstRunsc })
+	if len(candidates) == 1 {
+		return candidates[0]
+	}
+	return ""
 }
 
 // Needs is what saved state requires of a host. Only memory needs more than an architecture.
@@ -81,7 +102,7 @@ func (r *Restore) Check() error {
 	if r == nil {
 		return nil
 	}
-	names := slices.Concat([]string{r.Arch}, r.Runtimes, r.Retired, r.CPUFeatures)
+	names := slices.Concat([]string{r.Arch, r.Runsc}, r.Runtimes, r.Retired, r.CPUFeatures)
 	for driver, n := range r.Saves {
 		names = append(append(names, driver, n.Arch, n.Runtime), n.CPUFeatures...)
 	}

@@ -15,7 +15,8 @@ import (
 type Reporter struct {
 	ID          host.ID
 	Machine     host.Machine
-	TooOld      bool // see host.Registration.TooOld
+	TooOld      bool   // see host.Registration.TooOld
+	Runsc       string // see host.Restore.InstalledRunsc
 	Quota       host.Quota
 	HeartbeatAt time.Time
 	// ArtifactsDigest is host.ArtifactsDigest of the list in the table host_artifacts. It is empty while the list is
@@ -40,6 +41,7 @@ func scanReporter(r store.Scanner) (h Reporter, err error) {
 	h.Quota = f.Settings.Quota
 	h.HeartbeatAt = time.UnixMicro(heard)
 	h.TooOld = f.TooOld()
+	h.Runsc = f.Restore.InstalledRunsc()
 	return h, err
 }
 

@@ -52,7 +52,7 @@ func retireEverywhere(ctx context.Context, a *cli.App, version string, force boo
 			cli.Printf(w, "Retired %s for the whole installation.\n", version)
 			for _, use := range result.Runtime.NeededBy {
 				if use.Kind == client.RuntimeUseRunning {
-					cli.Printf(w, "%s still runs on it. Pause it, and resume it with --files-only.\n", use.ID)
+					cli.Printf(w, "%s still runs on it, and can no longer save its memory. Pause it with --memory=false, and resume it.\n", use.ID)
 				} else {
 					cli.Printf(w, "The memory of %s can no longer be restored; its files remain.\n", use.ID)
 				}

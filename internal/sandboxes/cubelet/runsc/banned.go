@@ -8,7 +8,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
-// A version that was retired for the whole installation is banned on each host: the host restores no memory with it.
+// A version that was retired for the whole installation is banned on each host: the host neither saves nor restores
+// memory with it.
 // Unlike Store.Retire, a ban keeps the program, which must still control the sandboxes that run on it.
 
 const bannedPrefix = "banned-"
@@ -38,12 +39,16 @@ func (s Store) isBanned(version string) bool {
 	return err == nil
 }
 
-// checkBan fails if the version that wrote the memory image in dir is banned. The installed version
-// is exempt, because the host runs every new sandbox on it anyway.
+// checkBan fails if the version that wrote the memory image in dir is banned.
 func (d *Driver) checkBan(dir string) error {
-	version := Needs(d.WrittenBy(dir))
-	if version != Needs(d.build.Version) && d.store.isBanned(version) {
+	if version := Needs(d.WrittenBy(dir)); d.store.isBanned(version) {
 		return host.RuntimeRetired(version)
 	}
 	return nil
+}
+
+// RunsOnRetired implements runtime.Driver.
+func (d *Driver) RunsOnRetired(id string) (version string, retired bool) {
+	version = Needs(d.versionOf(id))
+	return version, d.store.isBanned(version)
 }

@@ -16,10 +16,13 @@ func (d *Driver) Versions() []string {
 	if bundled := d.store.Bundled(d.build); bundled != "" {
 		versions = append(versions, bundled)
 	}
-	versions = append(slices.DeleteFunc(versions, d.store.isBanned), Needs(d.build.Version))
+	versions = append(slices.DeleteFunc(versions, d.store.isBanned), d.InstalledVersion())
 	slices.Sort(versions)
 	return slices.Compact(versions)
 }
+
+// InstalledVersion returns the version on which new sandboxes start.
+func (d *Driver) InstalledVersion() string { return Needs(d.build.Version) }
 
 // LacksFirstVersion reports whether the driver runs a build of Paddock's that cannot restore [FirstVersion],
 // although the operator has not retired that version.

@@ -34,7 +34,7 @@ const (
 	// versionAnnotation records the version that runs a sandbox.
 	versionAnnotation = "dev.paddock.runtime"
 	// FirstVersion is that of images and sandboxes from releases that recorded none.
-	FirstVersion = "paddock-v0.0.0-20260905035102-160fafc42237"
+	FirstVersion = host.FirstRunsc
 )
 
 // Build is what a runsc program reports about itself.
@@ -275,13 +275,18 @@ func isLoaded(path string) bool {
 
 // programOf returns the program that controls a sandbox.
 func (d *Driver) programOf(ctx context.Context, id string) (program, error) {
+	return d.programFor(ctx, d.versionOf(id))
+}
+
+// versionOf returns the recorded version that runs a sandbox.
+func (d *Driver) versionOf(id string) string {
 	s, ok, _ := d.read(id) // if it fails, the program reports the error
 	version := s.Spec.Annotations[versionAnnotation]
 	// During an upgrade, a cubelet that records no version may have started the new runsc.
 	if !ok || version == "" && s.Sandbox.Identity != 0 {
-		return d.installed(), nil
+		return d.build.Version
 	}
-	return d.programFor(ctx, version)
+	return version
 }
 
 // load writes a program into an immutable file in memory.

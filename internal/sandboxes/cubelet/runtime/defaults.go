@@ -31,6 +31,9 @@ func (Defaults) Verify(context.Context, string, bool) error { return errors.ErrU
 // HasNestedNetworks reports none.
 func (Defaults) HasNestedNetworks(context.Context, string) bool { return false }
 
+// RunsOnRetired is false.
+func (Defaults) RunsOnRetired(string) (string, bool) { return "", false }
+
 // Restore fails.
 func (Defaults) Restore(context.Context, Sandbox, string) (Process, error) {
 	return Process{}, errors.ErrUnsupported

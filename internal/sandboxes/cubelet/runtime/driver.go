@@ -69,6 +69,8 @@ type memorySaver interface {
 	Verify(ctx context.Context, dir string, quick bool) error
 	// HasNestedNetworks reports whether a sandbox has networks of containers that a checkpoint would damage.
 	HasNestedNetworks(ctx context.Context, id string) bool
+	// RunsOnRetired reports whether a sandbox runs on a version that was retired for the whole installation.
+	RunsOnRetired(id string) (version string, retired bool)
 	// Restore is like Start, but starts s from the checkpoint in dir. It does not modify dir, so many
 	// sandboxes can be restored from it. Memory may still be loading when Restore returns; dir may then be
 	// removed, but not changed.

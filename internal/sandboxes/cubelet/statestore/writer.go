@@ -49,6 +49,13 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 	if withMemory && !can.SavesMemory {
 		return saved, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot save memory; retry without memory", w.Spec.ID, w.Spec.Driver)
 	}
+	if withMemory {
+		// No host would restore this memory. With fault.Unsupported, the master would give it up without asking.
+		if version, retired := w.Driver.RunsOnRetired(w.Box); retired {
+			return saved, fault.New(fault.RuntimeRetired, "sandbox %s runs on runtime %s, which was retired for the whole installation",
+				w.Spec.ID, version)
+		}
+	}
 	draft := path + savedstate.DraftSuffix
 	if err := errors.Join(os.RemoveAll(draft), os.RemoveAll(path), os.Mkdir(draft, 0o700)); err != nil {
 		return saved, fault.Wrap(fault.DataDirUnusable, err, "saved state of sandbox %s", w.Spec.ID)

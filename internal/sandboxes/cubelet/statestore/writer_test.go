@@ -64,6 +64,8 @@ func (d *fakeDriver) Capabilities() (c runtime.Capabilities) {
 
 func (d *fakeDriver) HasNestedNetworks(context.Context, string) bool { return false }
 
+func (d *fakeDriver) RunsOnRetired(string) (string, bool) { return "", false }
+
 func (d *fakeDriver) Freeze(context.Context, string) error { d.frozen = true; return nil }
 func (d *fakeDriver) Thaw(context.Context, string) error   { d.frozen = false; return nil }
 func (d *fakeDriver) Seal(context.Context, string) error   { return nil }
