@@ -159,6 +159,7 @@ var contract = []string{
 	"GET /cube/lookup apiKey",
 	"POST /cube/tenant/update apiKey",
 	"DELETE /cube/tenant apiKey",
+	"DELETE /cube/uploads apiKey",
 	"POST /cube/key apiKey",
 	"GET /cube/keys apiKey",
 	"POST /cube/key/revoke apiKey",

@@ -151,7 +151,7 @@ func (h *Host) install(state statelink.State, in incoming, r *hostpb.StateInstal
 	case h.Snapshots[id] != nil:
 		return nil
 	}
-	if err := h.claim(h.claimOf(in), nil); err != nil {
+	if err := h.claim(h.claimOf(in, r.GetWakeBytes()), nil); err != nil {
 		return err
 	}
 	if in.snapshot != nil {
@@ -188,10 +188,10 @@ func (h *Host) install(state statelink.State, in incoming, r *hostpb.StateInstal
 }
 
 // claimOf returns the disk space of an install.
-func (h *Host) claimOf(in incoming) room.Claim {
+func (h *Host) claimOf(in incoming, wakeBytes int64) room.Claim {
 	c := room.Claim{Kind: room.Install}
 	if in.sandbox != nil {
-		c = room.Claim{Kind: room.Resume, Bytes: in.sandbox.GetKeptBytes()}
+		c = room.ArrivingSandbox(in.sandbox.GetKeptBytes(), wakeBytes)
 	} else if in.snapshot != nil {
 		c.Bytes = in.snapshot.GetSizeBytes()
 	}

@@ -80,7 +80,7 @@ func (h *Host) usage() usage {
 	}
 	u.sleepers.Excess = max(u.sleepers.Excess, u.wanted)
 	if h.o.DiskRule != AwaitsEvictions {
-		u.sleepers.Margin = 0 // Older hosts do not report it.
+		u.sleepers.Margin, u.sleepers.Vacant = 0, 0 // Older hosts do not report them.
 	}
 	return u
 }
@@ -93,7 +93,7 @@ func (h *Host) truth() *hostpb.HostTruth {
 		DiskWanted: u.wanted, AwaitsEvictions: h.o.DiskRule == AwaitsEvictions,
 	}
 	if s := u.sleepers; s != (host.Sleepers{}) {
-		t.Sleepers = &hostpb.Sleepers{WakeRoom: s.WakeRoom, Bytes: s.Bytes, Excess: s.Excess, Margin: s.Margin}
+		t.Sleepers = &hostpb.Sleepers{WakeRoom: s.WakeRoom, Bytes: s.Bytes, Excess: s.Excess, Margin: s.Margin, Vacant: s.Vacant}
 	}
 	return t
 }

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harbor_trials import BACKEND, run_trial, write_task
 from paddock_sandbox import AsyncClient, harbor
-from paddock_sandbox._evals import lease
+from paddock_sandbox._evals import lease, once
 from paddock_sandbox._http import Repeat
 from relay import Relay
 
@@ -102,13 +102,16 @@ async def ports_of_a_name() -> None:
 async def slow_build() -> None:
     task = write_task("slow", "[environment]\nbuild_timeout_sec = 10", {"environment/Dockerfile": f"FROM {IMAGE}\nRUN echo {os.getpid()}; sleep 600"})
     jobs = set()
-    for name in "first", "retry":
+    for name in "first", "retry", "other-process":
+        if name == "other-process":
+            once._work.clear()
         directory = await expect(task, "it was waiting for", name=name)
         jobs |= set(re.findall("job-[0-9a-f]+", (directory / "exception.txt").read_text()))
+        assert ("Joining the build" in (directory / "trial.log").read_text()) == (name != "first"), name
     async with AsyncClient() as client:
         for job in jobs:
             await client._http.post(f"/cube/template/jobs/{job}/cancel", {}, Repeat.ALWAYS)
-    assert len(jobs) == 1 and "Joining the build" in (directory / "trial.log").read_text(), jobs
+    assert len(jobs) == 1, jobs
 
 
 class Interrupted(harbor.PaddockEnvironment):

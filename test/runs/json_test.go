@@ -78,6 +78,7 @@ tpl merge renamed
 tpl compat --adopt renamed
 tpl delete renamed imported committed
 tpl gc
+tpl prune
 image build --image oci:image --out image.ext4
 RUN=id run --detach --repo $REPO --template base $SCRIPT
 run wait $RUN

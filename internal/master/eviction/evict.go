@@ -123,14 +123,17 @@ func (ev *Evictor) store(ctx context.Context, f host.Record, o sandbox.Object) (
 	return sub, ev.checkReturn(ctx, sub) // Only the copy shows its full size, and the runtime that it needs.
 }
 
-// checkReturn returns errCannotLeave unless the sandbox's host, or another, could install it again now. A resume on the
+// checkReturn returns an error unless the sandbox's host, or another, could install it again now. A resume on the
 // host that has its state checks much less.
 func (ev *Evictor) checkReturn(ctx context.Context, sub copies.Subject) error {
 	home, err := store.Read(ctx, ev.DB, func(tx *store.Tx) (scheduler.Home, error) { return ev.Homes.AfterEviction(ctx, tx, sub) })
-	if err == nil && home.When != scheduler.Now {
-		return errCannotLeave
+	switch {
+	case err != nil, home.When == scheduler.Now:
+		return err
+	case home.When == scheduler.Later: // It can leave as soon as a host is back.
+		return errStays
 	}
-	return err
+	return errCannotLeave
 }
 
 // verify reads all that the store must have for a sandbox, and returns the copies of it and its volumes.

@@ -348,7 +348,8 @@ func (f *Cache) applyUsage(id host.ID, t *hostpb.HostTruth) bool {
 	h.Sandboxes = int(t.GetSandboxes())
 	s := t.GetSleepers()
 	h.Sleepers = host.Sleepers{
-		WakeRoom: s.GetWakeRoom(), Bytes: s.GetBytes(), Excess: s.GetExcess(), Margin: s.GetMargin(), Stay: h.Sleepers.Stay,
+		WakeRoom: s.GetWakeRoom(), Bytes: s.GetBytes(), Excess: s.GetExcess(), Margin: s.GetMargin(), Vacant: s.GetVacant(),
+		Stay: h.Sleepers.Stay,
 	}
 	if t.GetAllocatable() != nil {
 		h.Allocatable = resourcesFromProto(t.GetAllocatable())

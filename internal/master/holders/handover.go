@@ -54,6 +54,7 @@ func (svc *Service) HandOver(ctx context.Context, sub copies.Subject, c placemen
 	}
 	req := transfer.Install{
 		Family: h.Family(), Generation: int64(h.Generation()), VolumeGenerations: map[string]int64{}, FilesOnly: opts.FilesOnly,
+		WakeBytes: c.Request.WakeBytes,
 	}
 	for _, v := range h.Volumes {
 		req.VolumeGenerations[string(v.ID)] = h.epoch

@@ -82,9 +82,8 @@ func (fi *Finder) StrandedWithout(ctx context.Context, tx *store.Tx, leaving hos
 	if err != nil {
 		return nil, err
 	}
-	if leaving.Settings.Quota.DiskBytes != nil { // An operator may have lowered the quota only to empty the host.
-		leaving.Allocatable.DiskBytes = max(leaving.Allocatable.DiskBytes, leaving.Capacity.DiskBytes)
-	}
+	// A lowered quota or a full disk may be the very reason why the sandboxes were evicted, and either can be undone.
+	leaving.Allocatable.DiskBytes = max(leaving.Allocatable.DiskBytes, leaving.Capacity.DiskBytes)
 	alone, others := fi.emptied(tx, []host.Record{leaving}), fi.emptied(tx, remaining)
 	var stranded []Stranded
 	for i, d := range demands {

@@ -93,6 +93,7 @@ func checkStatus(r roleapi.HostStatusRequest) error {
 		{"sleepers.bytes", r.Sleepers.Bytes, maxAmount},
 		{"sleepers.excess", r.Sleepers.Excess, maxAmount},
 		{"sleepers.margin", r.Sleepers.Margin, maxAmount},
+		{"sleepers.vacant", r.Sleepers.Vacant, maxAmount},
 		{"disk_wanted", r.DiskWanted, maxAmount},
 	} {
 		if f.value < 0 || f.value > f.limit {

@@ -79,9 +79,19 @@ func (svc *Service) hostOfFamily(ctx context.Context, sub copies.Subject, r sche
 	hosts, _ := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.ID, error) { // A failure only costs the preference.
 		return durabledb.HostsOfFamily(ctx, tx, sub.Family())
 	})
-	for _, r.Pin = range hosts {
-		if !slices.Contains(r.Exclude, r.Pin) && svc.Placer.Fits(ctx, r) == nil {
-			return r.Pin
+	for _, id := range hosts {
+		pinned := r
+		pinned.Pin = id
+		there, err := svc.Placer.Decide(ctx, pinned)
+		if err != nil || slices.Contains(r.Exclude, id) {
+			continue
+		}
+		if !there.Evicts {
+			return id
+		}
+		// The preference is not worth an eviction that another host would avoid.
+		if anywhere, err := svc.Placer.Decide(ctx, r); err != nil || anywhere.Evicts {
+			return id
 		}
 	}
 	return ""

@@ -107,6 +107,7 @@ type Install struct {
 	FilesOnly         bool
 	ReadOnly          bool
 	Repair            bool
+	WakeBytes         int64
 }
 
 // Install puts a copy on a host, which must have its artifact. A sandbox is then paused there. It is idempotent.
@@ -125,7 +126,7 @@ func (s *Service) installOnce(ctx context.Context, to host.Record, i Install) (t
 	}
 	install := &hostpb.StateInstall{
 		Name: i.Name, Generation: i.Generation, VolumeGenerations: i.VolumeGenerations,
-		FilesOnly: i.FilesOnly, ReadOnly: i.ReadOnly, Repair: i.Repair,
+		FilesOnly: i.FilesOnly, ReadOnly: i.ReadOnly, Repair: i.Repair, WakeBytes: i.WakeBytes,
 	}
 	err = s.withLink(ctx, to, s.installs, func(ctx context.Context, link *statelink.Link) error {
 		state, f, err := v.read(ctx, i.Name)

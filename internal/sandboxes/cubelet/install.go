@@ -48,6 +48,7 @@ func (c *Cubelet) Install(ctx context.Context, link *statelink.Link, r *hostpb.S
 	}
 	in := &install{c: c, request: r, state: state, draft: c.ledger.snapshots.ExportPath(), paths: map[*hostpb.StateFile]string{}}
 	in.transfer = transfer{ids: []string{state.GetId()}, writes: true, abort: link.Abort, artifact: state.GetArtifactId()}
+	in.wakeBytes = r.GetWakeBytes()
 	if err := in.parse(); err != nil {
 		return err
 	}

@@ -152,7 +152,9 @@ func (l *ledger) usageLocked() *hostpb.HostTruth {
 	t.DiskWanted = wanted
 	t.AwaitsEvictions = true
 	if sleepers != (host.Sleepers{}) {
-		t.Sleepers = &hostpb.Sleepers{WakeRoom: sleepers.WakeRoom, Bytes: sleepers.Bytes, Excess: sleepers.Excess, Margin: sleepers.Margin}
+		t.Sleepers = &hostpb.Sleepers{
+			WakeRoom: sleepers.WakeRoom, Bytes: sleepers.Bytes, Excess: sleepers.Excess, Margin: sleepers.Margin, Vacant: sleepers.Vacant,
+		}
 	}
 	return t
 }

@@ -17,22 +17,23 @@ import (
 
 // transfer is an upload, install or drop of saved state in progress. The ledger's lock guards it.
 type transfer struct {
-	ids      []string // the IDs of its sandbox, snapshot and volumes
-	writes   bool     // It excludes other transfers of these, and mounts of the volumes.
-	abort    func(cause error)
-	bytes    int64             // reserved disk space
-	artifact string            // the image that must stay cached
-	versions []volume.ReadOnly // the versions that must stay cached
-	done     chan struct{}
+	ids       []string // the IDs of its sandbox, snapshot and volumes
+	writes    bool     // It excludes other transfers of these, and mounts of the volumes.
+	abort     func(cause error)
+	bytes     int64             // reserved disk space
+	wakeBytes int64             // the disk size of an installed sandbox that stays paused
+	artifact  string            // the image that must stay cached
+	versions  []volume.ReadOnly // the versions that must stay cached
+	done      chan struct{}
 }
 
 // diskNeed returns the disk space that t installs.
 func (t *transfer) diskNeed() diskNeed {
-	kind := room.Install
+	claim := room.Claim{Kind: room.Install, Bytes: t.bytes}
 	if sandbox.CheckID(t.ids[0]) == nil {
-		kind = room.Resume // The sandbox may be about to resume, which only the scheduler knows.
+		claim = room.ArrivingSandbox(t.bytes, t.wakeBytes)
 	}
-	return diskNeed{Claim: room.Claim{Kind: kind, Bytes: t.bytes}, what: t.ids[0], artifact: t.artifact, versions: t.versions}
+	return diskNeed{Claim: claim, what: t.ids[0], artifact: t.artifact, versions: t.versions}
 }
 
 // beginTransfer waits until no transfer writes the objects of t, and registers t if admitLocked then

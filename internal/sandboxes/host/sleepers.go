@@ -16,6 +16,7 @@ type Sleepers struct {
 	Bytes    int64 `json:"bytes,omitempty"`     // what their eviction would free, with their volumes and cached templates
 	Excess   int64 `json:"excess,omitempty"`    // the part of bytes that the host needs back
 	Margin   int64 `json:"margin,omitempty"`    // bytes beyond the allocatable disk that resumes may take, but creates may not
+	Vacant   int64 `json:"vacant,omitempty"`    // bytes that a resume could take if the host had no sandboxes
 	// Stay is the reason why they cannot be evicted now, or empty. The master sets it when it receives a heartbeat.
 	Stay string `json:"stay,omitempty"`
 }

@@ -2639,7 +2639,9 @@ type Sleepers struct {
 	// The part of bytes that the host needs back.
 	Excess int64 `protobuf:"varint,3,opt,name=excess,proto3" json:"excess,omitempty"`
 	// The disk space beyond allocatable that resumes may take, but creates may not.
-	Margin        int64 `protobuf:"varint,4,opt,name=margin,proto3" json:"margin,omitempty"`
+	Margin int64 `protobuf:"varint,4,opt,name=margin,proto3" json:"margin,omitempty"`
+	// The disk space that a resume could take if the host had no sandboxes.
+	Vacant        int64 `protobuf:"varint,5,opt,name=vacant,proto3" json:"vacant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2698,6 +2700,13 @@ func (x *Sleepers) GetExcess() int64 {
 func (x *Sleepers) GetMargin() int64 {
 	if x != nil {
 		return x.Margin
+	}
+	return 0
+}
+
+func (x *Sleepers) GetVacant() int64 {
+	if x != nil {
+		return x.Vacant
 	}
 	return 0
 }
@@ -5583,7 +5592,10 @@ type StateInstall struct {
 	// do not know this field.
 	Repair bool `protobuf:"varint,6,opt,name=repair,proto3" json:"repair,omitempty"`
 	// For a copy with areas, whose chunks the host may have already.
-	NamingKey     string `protobuf:"bytes,7,opt,name=naming_key,json=namingKey,proto3" json:"naming_key,omitempty"`
+	NamingKey string `protobuf:"bytes,7,opt,name=naming_key,json=namingKey,proto3" json:"naming_key,omitempty"`
+	// The disk size of a sandbox that stays paused. The host keeps that much room for resumes, as it does for its other
+	// paused sandboxes. It is zero for a sandbox that is about to resume.
+	WakeBytes     int64 `protobuf:"varint,8,opt,name=wake_bytes,json=wakeBytes,proto3" json:"wake_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5665,6 +5677,13 @@ func (x *StateInstall) GetNamingKey() string {
 		return x.NamingKey
 	}
 	return ""
+}
+
+func (x *StateInstall) GetWakeBytes() int64 {
+	if x != nil {
+		return x.WakeBytes
+	}
+	return 0
 }
 
 // SavedState describes the content of a transfer. It is also a stored format.
@@ -9488,12 +9507,13 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\bsleepers\x18\x06 \x01(\v2\x19.paddock.host.v1.SleepersR\bsleepers\x12\x1f\n" +
 	"\vdisk_wanted\x18\a \x01(\x03R\n" +
 	"diskWanted\x12)\n" +
-	"\x10awaits_evictions\x18\b \x01(\bR\x0fawaitsEvictions\"m\n" +
+	"\x10awaits_evictions\x18\b \x01(\bR\x0fawaitsEvictions\"\x85\x01\n" +
 	"\bSleepers\x12\x1b\n" +
 	"\twake_room\x18\x01 \x01(\x03R\bwakeRoom\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x16\n" +
 	"\x06excess\x18\x03 \x01(\x03R\x06excess\x12\x16\n" +
-	"\x06margin\x18\x04 \x01(\x03R\x06margin\"\x11\n" +
+	"\x06margin\x18\x04 \x01(\x03R\x06margin\x12\x16\n" +
+	"\x06vacant\x18\x05 \x01(\x03R\x06vacant\"\x11\n" +
 	"\x0fGetUsageRequest\"D\n" +
 	"\x10GetUsageResponse\x120\n" +
 	"\x05truth\x18\x01 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"c\n" +
@@ -9755,7 +9775,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x12volume_naming_keys\x18\a \x03(\v22.paddock.host.v1.StateExport.VolumeNamingKeysEntryR\x10volumeNamingKeys\x1aC\n" +
 	"\x15VolumeNamingKeysEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe0\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\x02\n" +
 	"\fStateInstall\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -9767,7 +9787,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\tread_only\x18\x05 \x01(\bR\breadOnly\x12\x16\n" +
 	"\x06repair\x18\x06 \x01(\bR\x06repair\x12\x1d\n" +
 	"\n" +
-	"naming_key\x18\a \x01(\tR\tnamingKey\x1aD\n" +
+	"naming_key\x18\a \x01(\tR\tnamingKey\x12\x1d\n" +
+	"\n" +
+	"wake_bytes\x18\b \x01(\x03R\twakeBytes\x1aD\n" +
 	"\x16VolumeGenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcd\x04\n" +

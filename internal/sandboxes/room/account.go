@@ -126,6 +126,8 @@ func (a Account) offerNow() Offer {
 func (a Account) Offer() Offer {
 	o := a.withoutCaches().offerNow()
 	o.Sleepers.Excess = excess(o, a.sleepers.largest)
+	empty := Account{Free: a.withoutCaches().pool() + a.SleeperTemplates, Quota: a.Quota}
+	o.Sleepers.Vacant = empty.Left(Claim{Kind: Resume})
 	return o
 }
 

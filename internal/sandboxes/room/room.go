@@ -26,7 +26,7 @@ type Kind int
 // The kinds of claims. A pause makes no claim, because its room is always reserved.
 const (
 	Create   Kind = iota // a new sandbox, with its new volumes
-	Resume               // the rest of a paused sandbox's disk, or the saved state of one that may be about to resume
+	Resume               // the rest of a paused sandbox's disk, or the saved state of one that is about to resume
 	Install              // other saved state that arrives from the object store
 	Snapshot             // a new snapshot of a running sandbox
 	Cache                // a template or a prepared image
@@ -42,6 +42,15 @@ type Claim struct {
 	Disk int64
 	// Own is the part of an Offer's paused sandboxes that belongs to the claimant, which is not evicted for itself.
 	Own int64
+}
+
+// ArrivingSandbox returns the claim of a sandbox's saved state. wakeBytes is the size of the sandbox's disk if it stays
+// paused, and zero if it is about to resume.
+func ArrivingSandbox(bytes, wakeBytes int64) Claim {
+	if wakeBytes > 0 {
+		return Claim{Kind: Install, Bytes: bytes, Disk: wakeBytes}
+	}
+	return Claim{Kind: Resume, Bytes: bytes}
 }
 
 // Verdict says whether a Claim fits, and at what cost.

@@ -172,3 +172,21 @@ func TestExplainNamesWhatTakesTheSpace(t *testing.T) {
 		t.Errorf("the remedy is %q", remedy)
 	}
 }
+
+func TestVacantIsWhatAnEmptyHostOffersAResume(t *testing.T) {
+	busy := Account{Free: 5 * gib, Cached: gib, SleeperTemplates: gib}
+	busy.Add(Sandboxes, 4*gib, 2*gib)
+	busy.AddPauseRoom(4*gib, 2*gib, 3*gib)
+	busy.AddSleeper(2*gib, gib, 0)
+	if got := busy.Offer().Sleepers.Vacant; got != 10*gib-HostReserve {
+		t.Errorf("%d MiB would be vacant", got>>20)
+	}
+}
+
+func TestOnlyASandboxThatResumesArrivesInTheWakeRoom(t *testing.T) {
+	a := Account{Free: 3 * gib}
+	a.AddSleeper(3*gib, gib, 0)
+	if resumes, stays := a.Check(ArrivingSandbox(gib, 0)), a.Check(ArrivingSandbox(gib, gib)); resumes != Fits || stays != FitsAfterEvictions {
+		t.Errorf("the verdict is %d for a sandbox that resumes, and %d for one that stays paused", resumes, stays)
+	}
+}

@@ -39,7 +39,10 @@ func NewEmptyFleet(hosts []host.Record, heardSince, now time.Time) *EmptyFleet {
 	var available, all []host.Record
 	for _, h := range hosts {
 		isAvailable := h.Ready && !h.Cordoned && !h.HeartbeatAt.Before(heardSince)
+		disk := room.SurelyVacant(&h)
 		h = Emptied(h, now)
+		h.Allocatable.DiskBytes = disk
+		h.Sleepers.Margin = 0
 		all = append(all, h)
 		if isAvailable {
 			available = append(available, h)

@@ -29,6 +29,14 @@ func TestHomes(t *testing.T) {
 		"a removed host":   {func(h *host.Record, _ *scheduler.Request) { h.ID = "c" }, scheduler.Never},
 		"too little disk":  {func(_ *host.Record, r *scheduler.Request) { r.Resources.DiskBytes = 2 << 30 }, scheduler.Never},
 		"too little CPU":   {func(_ *host.Record, r *scheduler.Request) { r.Resources.MilliCPU = 8000 }, scheduler.Never},
+		"a busy host on a large disk that it shares": {func(h *host.Record, r *scheduler.Request) {
+			h.Capacity.DiskBytes, h.Allocated = 100<<30, size
+			r.Resources.DiskBytes = 2 << 30
+		}, scheduler.Never},
+		"a host that keeps room for pauses": {func(h *host.Record, r *scheduler.Request) {
+			h.Capacity.DiskBytes, h.Allocated, h.Sleepers.Vacant = 100<<30, size, 2<<30
+			r.Resources.DiskBytes = 2 << 30
+		}, scheduler.Now},
 		"another runtime": {func(_ *host.Record, r *scheduler.Request) {
 			r.Unfit = func(*host.Record) string { return "it lacks the runtime" }
 		}, scheduler.Never},

@@ -86,6 +86,7 @@ type Decision struct {
 	// Degraded is set if so many hosts went stale together that their last known state was used. See
 	// Limits.
 	Degraded bool
+	Evicts   bool     // The host has room only after it has evicted paused sandboxes.
 	Nearest  *Nearest // the closest fit, if no host had capacity
 
 	// Set only with Request.Explain.
@@ -207,6 +208,7 @@ func (s *Scheduler) decide(d *Decision, v *View, l *Ledger, r *Request, now time
 	if slices.ContainsFunc(d.DropCounts, func(n Count) bool { return n.Plugin == "disk" }) {
 		c.evicting = true
 		if c.runRelaxing(d) {
+			d.Evicts = true
 			return nil
 		}
 	}

@@ -133,3 +133,20 @@ func TestEvictedSandboxReturnsToItsSnapshots(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHostOfItsSnapshotsIsNotWorthAnEviction(t *testing.T) {
+	c := startCluster(t, rig.Options{Hosts: 2})
+	c.Must("host", "cordon", "host1")
+	id := c.create(rig.Template, "--disk", "200Mi")
+	c.Must("sandbox", "snapshot", id)
+	c.Must("sandbox", "pause", id)
+	c.evict(sleeper{id: id})
+	c.awaitHost("host0", "its whole disk", func(h *client.Host) bool { return h.Allocatable.DiskBytes > 512*mib })
+	other := c.newSleeperOf(100 * mib)
+	c.leaveRoomFor70MiB(other)
+	c.Must("host", "uncordon", "host1")
+	c.Must("sandbox", "resume", id)
+	if s := c.info(id); s.HostID != "host1" || c.countEvicted([]sleeper{other}) != 0 {
+		t.Errorf("it has resumed on %q, and the other sandbox is %+v", s.HostID, c.info(other.id))
+	}
+}

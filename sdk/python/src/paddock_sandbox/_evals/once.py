@@ -85,8 +85,9 @@ async def once(name: Name, make: Make, rebuild: bool = False, source: object = N
         if current.get(name.prefix) is work:
             del current[name.prefix]
 
-    if work.expiry:
+    if work.expiry and not work.waiters:
         work.expiry.cancel()
+        progress.current().note("Joining the build that an earlier attempt has started")
     work.waiters += 1
     try:
         with work.progress.followed_by(progress.current()):
