@@ -5,6 +5,8 @@ import (
 	"strings"
 )
 
+const raiseQuota = "raise the quota with `paddock host quota`"
+
 // share is a part of a host's disk, and the action that frees it.
 type share struct {
 	bytes        int64
@@ -23,7 +25,7 @@ func (a Account) Explain(stay string) (cause, remedy string) {
 		{a.reserved[Transfers], "downloads of saved state", ""},
 	}
 	if a.Quota != nil && *a.Quota < a.pool()-a.kept() {
-		return explain(fmt.Sprintf("its disk quota is %s", size(*a.Quota)), shares, stay, "raise the quota with `paddock host quota`")
+		return explain(fmt.Sprintf("its disk quota is %s", size(*a.Quota)), shares, stay, raiseQuota)
 	}
 	shares = append(shares, share{a.kept(), "pauses and the host's reserve", ""})
 	limit := fmt.Sprintf("templates and other files leave %s of its disk", size(a.pool()))
@@ -38,7 +40,14 @@ func (o Offer) Explain() (cause, remedy string) {
 		{paused, "paused sandboxes", "delete paused sandboxes"},
 		{o.Sleepers.WakeRoom, "the room to resume a paused sandbox", ""},
 	}
-	return explain(fmt.Sprintf("it offers %s of disk", size(o.Allocatable)), shares, o.Sleepers.Stay, "add disk space or a host")
+	var stay string
+	if paused > 0 {
+		stay = o.Sleepers.Stay
+	}
+	if o.AtQuota {
+		return explain(fmt.Sprintf("its disk quota is %s", size(o.Allocatable)), shares, stay, raiseQuota)
+	}
+	return explain(fmt.Sprintf("it offers %s of disk", size(o.Allocatable)), shares, stay, "add disk space or a host")
 }
 
 func explain(limit string, shares []share, stay, lastRemedy string) (cause, remedy string) {

@@ -7,11 +7,16 @@ type Offer struct {
 	Allocatable int64 // the most that may be allocated after a create
 	Allocated   int64
 	Sleepers    host.Sleepers
+	AtQuota     bool // An operator's quota, and not the disk, is what limits Allocatable.
 }
 
 // OfferOf returns the last report of a host.
 func OfferOf(h *host.Record) Offer {
-	return Offer{Allocatable: h.Allocatable.DiskBytes, Allocated: h.Allocated.DiskBytes, Sleepers: h.Sleepers}
+	quota := h.Settings.Quota.DiskBytes
+	return Offer{
+		Allocatable: h.Allocatable.DiskBytes, Allocated: h.Allocated.DiskBytes, Sleepers: h.Sleepers,
+		AtQuota: quota != nil && *quota <= h.Allocatable.DiskBytes,
+	}
 }
 
 // Left returns how many bytes a claim like c may take now. It is negative if the host has promised too much.
@@ -50,8 +55,9 @@ func SurelyVacant(h *host.Record) int64 {
 	return max(h.Allocatable.DiskBytes+h.Sleepers.Margin, min(limit.DiskBytes, h.Sleepers.Vacant))
 }
 
-// Vacant estimates the most disk that h would offer if it were empty, for requests that can wait for it. A host offers less
-// while sandboxes run, because it keeps room to save their files and memory, and while paused ones keep their templates.
+// Vacant estimates the most disk that h would offer if it were empty, for requests that can wait for it. A host
+// offers less while sandboxes run, because it keeps room to save their files and memory, and while paused
+// ones keep their templates.
 func Vacant(h *host.Record) int64 {
 	limit, _ := h.Settings.Quota.Apply(h.Capacity, 0)
 	most := h.Allocatable.DiskBytes + 2*h.Allocated.DiskBytes + h.Allocated.MemBytes + h.Sleepers.Bytes

@@ -190,3 +190,11 @@ func TestOnlyASandboxThatResumesArrivesInTheWakeRoom(t *testing.T) {
 		t.Errorf("the verdict is %d for a sandbox that resumes, and %d for one that stays paused", resumes, stays)
 	}
 }
+
+func TestAMasterNamesTheQuotaAndNoAbsentSleepers(t *testing.T) {
+	var h host.Record
+	h.Allocatable.DiskBytes, h.Settings.Quota.DiskBytes, h.Sleepers.Stay = gib, new(int64(gib)), "the store is down"
+	if cause, remedy := OfferOf(&h).Explain(); cause != "its disk quota is 1024 MiB" || remedy != raiseQuota {
+		t.Errorf("got %q, with the remedy %q", cause, remedy)
+	}
+}

@@ -123,7 +123,7 @@ func TestSnapshotEvictsForTheWakeRoom(t *testing.T) {
 	c.shell(c.create(snapshot), "md5sum </root/file", sum)
 
 	_, errs, err := c.Try("sandbox", "create", rig.Template, "--disk", "900Mi")
-	for _, want := range []string{"no_capacity", "offers 1024 MiB of disk", "for sandboxes, snapshots and volumes", "delete snapshots"} {
+	for _, want := range []string{"no_capacity", "disk quota is 1024 MiB", "for sandboxes, snapshots and volumes", "delete snapshots"} {
 		if err == nil || !strings.Contains(errs, want) {
 			t.Errorf("the refusal lacks %q: %s", want, errs)
 		}

@@ -72,6 +72,7 @@ With --everywhere, no present or future host restores memory with the version ag
 operator key, and cannot be undone. With --force, sandboxes that run on it continue until they are
 paused, and then resume only from their files.`,
 		Example: `  paddock runtime retire $version
+  paddock runtime list --everywhere
   paddock runtime retire --everywhere $version`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if everywhere {
