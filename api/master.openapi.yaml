@@ -10915,6 +10915,10 @@ components:
           description: Bytes beyond the allocatable disk that resumes may take, but creates may not.
           type: integer
           format: int64
+        vacant:
+          description: Bytes that a resume could take if the host had no sandboxes.
+          type: integer
+          format: int64
         stay:
           description: The reason why they cannot be evicted now, or empty. The master sets it when it receives a heartbeat.
           type: string
