@@ -35,8 +35,7 @@ func newMetrics(r prometheus.Registerer) metrics {
 	})
 	m.starts = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "paddock_sandbox_starts_total",
-		Help: "Sandbox starts by method: warm (claimed a warm sandbox), " +
-			"warm_failed (the claim failed), cold (booted) or restored (from a memory image).",
+		Help: "Sandbox starts by method: warm (claimed a warm sandbox), warm_failed (the claim failed), cold (booted) or restored (from a memory image).",
 	}, []string{"how"})
 	m.evictions = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "paddock_template_cache_evictions_total", Help: "Artifacts of on-demand templates that this host evicted.",
