@@ -84,6 +84,7 @@ const (
 	PathProcesses        = "/cube/installation/processes"
 	PathFinalize         = "/cube/installation/finalize"
 	PathRuntimes         = "/cube/installation/runtimes"
+	PathRuntimeRetire    = "/cube/installation/runtimes/{version}/retire"
 	PathRecover          = "/cube/installation/recover"
 	PathVerify           = "/cube/verify"
 	PathRotateKey        = "/internal/meta/encryption-key/rotate"

@@ -291,8 +291,10 @@ func (ev *Evictor) evictInOrder(ctx context.Context, id host.ID, h *evictions, a
 
 // wasOvertaken reports whether err only says that a sandbox was resumed, moved or deleted.
 func wasOvertaken(err error) bool {
-	for _, code := range []*fault.Code{fault.StateConflict, fault.VersionConflict,
-		fault.StaleGeneration, fault.SandboxNotReady, fault.SandboxNotFound} {
+	for _, code := range []*fault.Code{
+		fault.StateConflict, fault.VersionConflict,
+		fault.StaleGeneration, fault.SandboxNotReady, fault.SandboxNotFound,
+	} {
 		if errors.Is(err, code) {
 			return true
 		}

@@ -178,8 +178,11 @@ type quotaField struct {
 
 func quotaFields(q client.HostQuotaRequest) []quotaField {
 	return []quotaField{
-		{"milli_cpu", q.MilliCPU}, {"mem_bytes", q.MemBytes}, {"disk_bytes", q.DiskBytes},
-		{"slots", q.Slots}, {"create_concurrent_num", q.CreateConcurrentNum},
+		{"milli_cpu", q.MilliCPU},
+		{"mem_bytes", q.MemBytes},
+		{"disk_bytes", q.DiskBytes},
+		{"slots", q.Slots},
+		{"create_concurrent_num", q.CreateConcurrentNum},
 	}
 }
 

@@ -70,8 +70,12 @@ func checkStatus(r roleapi.HostStatusRequest) error {
 	for _, f := range []struct {
 		name  string
 		value float64
-	}{{"cpu_util", r.CPUUtil}, {"data_disk_usage_per", r.DataDisk},
-		{"storage_disk_usage_per", r.StorageDisk}, {"sys_disk_usage_per", r.SysDisk}} {
+	}{
+		{"cpu_util", r.CPUUtil},
+		{"data_disk_usage_per", r.DataDisk},
+		{"storage_disk_usage_per", r.StorageDisk},
+		{"sys_disk_usage_per", r.SysDisk},
+	} {
 		if !(f.value >= 0 && f.value <= 100) {
 			return fault.New(fault.InvalidInput, "%s %v: must be 0 to 100", f.name, f.value)
 		}

@@ -121,8 +121,10 @@ func (svc *Service) adoptRevision(ctx context.Context, row sandbox.Sandbox, revi
 			s.Lifecycle.TrafficToken = id.Secret("", 32)
 		}
 		if err := svc.changeNetwork(&s,
-			client.SandboxUpdateRequest{Network: &client.NetworkConfig{AllowInternetAccess: new(false)},
-				Ports: new(onHost.GetExposedPorts())}); err != nil {
+			client.SandboxUpdateRequest{
+				Network: &client.NetworkConfig{AllowInternetAccess: new(false)},
+				Ports:   new(onHost.GetExposedPorts()),
+			}); err != nil {
 			return err
 		}
 		return svc.saveUpdate(ctx, tx, &s, true, 0)

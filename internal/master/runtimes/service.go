@@ -43,7 +43,7 @@ func (svc *Service) Routes() []httpapi.Route {
 	return httpapi.Tagged("installation",
 		httpapi.Operator.Route("GET", roleapi.PathRuntimes, "List the versions of runsc, with the sandboxes and snapshots that need each.",
 			httpapi.NoBody(svc.serveList)),
-		httpapi.Operator.Route("POST", roleapi.PathRuntimes+"/{version}/retire",
+		httpapi.Operator.Route("POST", roleapi.PathRuntimeRetire,
 			"Retire a version of runsc for all present and future hosts. This cannot be undone.",
 			httpapi.JSON(httpapi.Strict, svc.serveRetire)),
 	)

@@ -51,8 +51,10 @@ func (c *Cubelet) admit(e journal.Entry, space *diskClaim) (s *Runner, owner boo
 		return nil, false, err
 	}
 	disk := room.Claim{Kind: room.Create, Bytes: e.Resources.DiskBytes + newBytes, Disk: e.Resources.DiskBytes}
-	if err := space.checkLocked(diskNeed{Claim: disk, what: "sandbox " + e.ID,
-		artifact: e.ArtifactID, versions: e.ReadOnlyVolumes}); err != nil {
+	if err := space.checkLocked(diskNeed{
+		Claim: disk, what: "sandbox " + e.ID,
+		artifact: e.ArtifactID, versions: e.ReadOnlyVolumes,
+	}); err != nil {
 		return nil, false, err
 	}
 	if _, err := os.Stat(c.images.Path(e.ArtifactID)); err != nil {

@@ -156,8 +156,10 @@ func transitionError(ctx context.Context, code *fault.Code, s *Runner, err error
 	if errors.Is(err, network.ErrRulesLost) {
 		return fault.Wrap(fault.NetworkRulesLost, err, "sandbox %s", s.id)
 	}
-	for _, specific := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.RuntimeRetired,
-		fault.NestedNetworks, fault.InsufficientCapacity, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost} {
+	for _, specific := range []*fault.Code{
+		fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.RuntimeRetired,
+		fault.NestedNetworks, fault.InsufficientCapacity, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost,
+	} {
 		if errors.Is(err, specific) {
 			return err
 		}

@@ -32,8 +32,11 @@ type Quota struct {
 // Apply applies q to a host's own resources and create limit. Negative overrides count as 0.
 func (q Quota) Apply(own Resources, limit int64) (Resources, int64) {
 	for _, f := range []struct{ to, by *int64 }{
-		{&own.MilliCPU, q.MilliCPU}, {&own.MemBytes, q.MemBytes},
-		{&own.DiskBytes, q.DiskBytes}, {&own.Slots, q.Slots}, {&limit, q.CreateLimit},
+		{&own.MilliCPU, q.MilliCPU},
+		{&own.MemBytes, q.MemBytes},
+		{&own.DiskBytes, q.DiskBytes},
+		{&own.Slots, q.Slots},
+		{&limit, q.CreateLimit},
 	} {
 		if f.by != nil {
 			*f.to = max(0, *f.by)

@@ -98,8 +98,13 @@ func NewRetryPolicy(c RetryConfig) (*RetryPolicy, error) {
 		key   string
 		n     int
 		limit int
-	}{{"max_retries", c.MaxRetries, 1000}, {"loop_max_retries", c.LoopMaxRetries, 1000},
-		{"transport_max_retries", c.MaxTransport, 1000}, {"runtime_max_retries", c.MaxRuntime, 1000}, {"retry_burst", c.Burst, 1e9}} {
+	}{
+		{"max_retries", c.MaxRetries, 1000},
+		{"loop_max_retries", c.LoopMaxRetries, 1000},
+		{"transport_max_retries", c.MaxTransport, 1000},
+		{"runtime_max_retries", c.MaxRuntime, 1000},
+		{"retry_burst", c.Burst, 1e9},
+	} {
 		if n.n < 0 || n.n > n.limit {
 			errorf("%s %d: must be between 0 and %d", n.key, n.n, n.limit)
 		}

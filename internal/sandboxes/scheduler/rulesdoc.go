@@ -155,8 +155,11 @@ func documentOf(r *Rules) document {
 	}
 	for _, p := range c.Profiles {
 		d.Scheduler.Profiles = append(d.Scheduler.Profiles, profilePart{
-			p.Name, p.Base, p.InstanceType, p.Labels, profileFilter{p.Filters},
-			p.Dropped, profileScore{p.Scores, p.Factors}, p.Pick, p.TopN,
+			p.Name, p.Base, p.InstanceType, p.Labels,
+			profileFilter{p.Filters},
+			p.Dropped,
+			profileScore{p.Scores, p.Factors},
+			p.Pick, p.TopN,
 		})
 	}
 	return d
