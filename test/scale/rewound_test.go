@@ -39,7 +39,9 @@ func TestTimeoutsThatWaitForARecoveryAreNotReadAgain(t *testing.T) {
 	before, waiting := read(), r.count(`SELECT COUNT(*) FROM sandbox WHERE state = 'running'`)
 	exec(`UPDATE sandbox SET expires_us = ?, on_timeout = 'kill', auto_resume = 0, timeout_us = 1 WHERE state = 'running'`, time.Now().Add(-time.Hour).UnixMicro())
 	after := read()
-	if t.Logf("8 sweeps read %d rows with %d timeouts that wait, and %d without", after, waiting, before); after > before+waiting {
+	t.Logf("8 sweeps read %d rows with %d timeouts that wait, and %d without", after, waiting, before)
+	// The fault would add the waiting rows eight times. Other periodic work adds more rows the longer the sweeps take.
+	if after > before+4*waiting {
 		t.Error("the timeouts are read again")
 	}
 
