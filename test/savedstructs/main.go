@@ -144,11 +144,12 @@ func partsOf(definition ast.Expr) (parts, uses []string) {
 			text, _ := strconv.Unquote(field.Tag.Value) // the parser has checked it
 			tag = reflect.StructTag(text).Get("state")
 		}
-		if tag == "nosave" {
-			continue
-		}
 		kind := strings.TrimSpace(types.ExprString(field.Type) + " " + tag)
-		if uses = append(uses, namesIn(field.Type)...); len(field.Names) == 0 {
+		// A field that is not saved still counts, because an image has a fingerprint of the layout of each saved struct.
+		if tag != "nosave" {
+			uses = append(uses, namesIn(field.Type)...)
+		}
+		if len(field.Names) == 0 {
 			parts = append(parts, kind)
 		}
 		for _, name := range field.Names {

@@ -36,12 +36,12 @@ func TestOnlyChangesToSavedTypesAreReported(t *testing.T) {
 	for _, c := range []struct{ old, changed, want string }{
 		{"id, parent int", "parent int\nid int // a comment", ""},
 		{"due int", "due, period int64", ""},
-		{"id, parent int", "id, parent int\ncache []byte `state:\"nosave\"`", ""},
+		{"id, parent int", "id, parent int\ncache []byte `state:\"nosave\"`", `Task loses [] and gains ["cache []byte nosave"]`},
 		{"id, parent int", "id, parent, limit int", `Task loses [] and gains ["limit int"]`},
 		{"id, parent int", "id int", `Task loses ["parent int"]`},
 		{"id, parent int", "id, parent int64", `gains ["id int64" "parent int64"]`},
 		{"id, parent int", "id, parent int `state:\"nosave\"`", `Task loses ["id int" "parent int"]`},
-		{"*timer `state:\"nosave\"`", "*timer", `Task loses [] and gains ["timer *timer"]`},
+		{"*timer `state:\"nosave\"`", "*timer", `Task loses ["timer *timer nosave"] and gains ["timer *timer"]`},
 		{"flags uint32", "flags string", `flags loses ["uint32"]`},
 		{"type timer", "func (*timer) StateTypeName() string\ntype timer", `timer loses [] and gains`},
 	} {
