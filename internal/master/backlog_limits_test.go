@@ -17,7 +17,8 @@ func TestBacklogWaitsForDiskThatABusyHostWithholds(t *testing.T) {
 	first := r.mustCreate(q)
 	h.set(func(h *fakeHost) {
 		h.report = func(s *roleapi.HostStatusRequest) {
-			if s.Allocatable = new(h.Capacity); s.Sandboxes > 0 { // it keeps room for a pause
+			s.Allocatable = new(h.Capacity)
+			if s.Sandboxes > 0 { // it keeps room for a pause
 				s.Allocatable.DiskBytes = s.Allocated.DiskBytes * 3 / 2
 			}
 		}

@@ -59,7 +59,8 @@ func (s *state) renewGuards(ctx context.Context, a *api, needed map[*node]bool) 
 			continue
 		}
 		missing, surplus := sortGuards(s.guards[name], s.templates[guard].digest(), want)
-		if s.obsolete = append(s.obsolete, surplus...); missing {
+		s.obsolete = append(s.obsolete, surplus...)
+		if missing {
 			errs = append(errs, a.createPod(ctx, s.templates[guard], name))
 		}
 	}

@@ -144,7 +144,7 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 		return err
 	}
 	rows = slices.DeleteFunc(rows, func(s sandbox.Sandbox) bool { return !mayExpire(s, verdict) })
-	if rows, err = ex.postponeUnwakeable(ctx, rows); err != nil {
+	if rows, err = ex.postponeEvicted(ctx, rows); err != nil {
 		return err
 	}
 	rows = rows[:min(len(rows), sweep.BatchSize)]

@@ -14,10 +14,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// postponeUnwakeable returns rows without the evicted sandboxes that their timeout would delete while nobody can wake
+// postponeEvicted returns rows without the evicted sandboxes that their timeout would delete while nobody can wake
 // them. That is so while no host could take them, and during an outage of the object store. Their idle timers start
 // again, as after the outage of a host, and an E2B deadline waits.
-func (ex *Expirer) postponeUnwakeable(ctx context.Context, rows []sandbox.Sandbox) ([]sandbox.Sandbox, error) {
+func (ex *Expirer) postponeEvicted(ctx context.Context, rows []sandbox.Sandbox) ([]sandbox.Sandbox, error) {
 	var expiring, evicted []sandbox.Sandbox
 	for _, s := range rows {
 		if s.Evicted() && s.Lifecycle.OnTimeout != sandbox.Pause {

@@ -147,7 +147,8 @@ func (s Store) Retire(version string) error {
 // UseStore makes the driver use the versions in s, and adds its own if that leaves reserve bytes
 // free. Call it before the first start. The driver works after an error too.
 func (d *Driver) UseStore(s Store, reserve int64) error {
-	if d.store = s; !host.IsOwnRunsc(d.build.Version) {
+	d.store = s
+	if !host.IsOwnRunsc(d.build.Version) {
 		return nil
 	}
 	info, err := os.Stat(d.binary)
