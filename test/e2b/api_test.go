@@ -144,6 +144,7 @@ func TestAPI(t *testing.T) {
 		_, err = c.Master.GetTemplate(t.Context(), "twin")
 		check(t, err)
 	})
+	t.Run("images", func(t *testing.T) { images(t, c.For(t), byURL) })
 	t.Run("namespaces", func(t *testing.T) { namespaces(t, c.For(t), byURL["E2B_API_URL"]) })
 	t.Run("tenants", func(t *testing.T) { tenants(t, c.For(t), byURL["E2B_API_URL"]) })
 	t.Run("a proxy without the API", func(t *testing.T) { proxyWithoutAPI(t, c.For(t)) })

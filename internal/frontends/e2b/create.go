@@ -155,7 +155,7 @@ func (c *call) requestID() (string, error) {
 	return "e2b:" + hex.EncodeToString(sum[:]), nil
 }
 
-// createFrom creates a sandbox from the template or snapshot that in names.
+// createFrom creates a sandbox from the template, snapshot or image that in names.
 func (c *call) createFrom(in createRequest, req client.SandboxCreateRequest) (client.SandboxResponse, error) {
 	var created client.SandboxResponse
 	found, err := c.lookUp(in.TemplateID, func(n name) (err error) {
@@ -168,6 +168,9 @@ func (c *call) createFrom(in createRequest, req client.SandboxCreateRequest) (cl
 		created, err = c.createSized(req, in.sandboxSize)
 		return err
 	})
+	if len(found) == 0 && namesImage(in.TemplateID) && errors.Is(err, fault.InvalidInput) {
+		return c.createFromImage(in, req)
+	}
 	if len(found) == 0 {
 		return created, err
 	}
@@ -176,6 +179,20 @@ func (c *call) createFrom(in createRequest, req client.SandboxCreateRequest) (cl
 		return created, err
 	}
 	return c.createSized(req, in.sandboxSize)
+}
+
+// createFromImage creates a sandbox from the image that in names. The template of an image has neither a size nor an
+// allow-list, so the request needs no preview.
+func (c *call) createFromImage(in createRequest, req client.SandboxCreateRequest) (none client.SandboxResponse, _ error) {
+	req.Image = in.TemplateID
+	if err := in.apply(&req); err != nil {
+		return none, err
+	}
+	created, err := c.api.CreateSandbox(c.ctx, req)
+	if errors.Is(err, fault.WaitExpired) { // The usual message blames the number of sandboxes, but the build may have taken the time.
+		return none, &apiError{error: err, status: fault.WaitExpired.HTTPStatus(), message: fault.Describe(err).Message + " (repeat the create)"}
+	}
+	return created, err
 }
 
 func templateNotFound(name string, err error) error {

@@ -15,6 +15,8 @@ const defaultTag = "default"
 
 var (
 	nameForm = lazyregexp.New(`^([a-z0-9_-]{1,64}/)?([a-z0-9_-]{1,64})(?::([a-z0-9_.-]{1,63}))?$`)
+	// registryPrefix matches a host with a dot or a port, and the slash after it.
+	registryPrefix = lazyregexp.New(`^(?i:[a-z0-9-]+(\.[a-z0-9-]+)+(:\d+)?|[a-z0-9-]+:\d+|\[[0-9a-f:]+\](:\d+)?)/`)
 	// buildIDSuffix matches a build ID with its options in the place of a tag.
 	buildIDSuffix = lazyregexp.New(`:[0-9a-f-]{36}(\.eyJ[\w-]+)$`)
 )
@@ -37,6 +39,10 @@ func parseName(given string) (name, error) {
 	}
 	return name{m[1], m[2], m[3]}, nil
 }
+
+// namesImage reports whether text starts with a registry's host, which has a dot or a port. [parseName] rejects such
+// text, so a mistyped template's name never reaches a registry.
+func namesImage(text string) bool { return registryPrefix.MatchString(text) }
 
 // String returns the form in which a snapshot's name is stored.
 func (n name) String() string { return n.prefix() + cmp.Or(n.tag, defaultTag) }

@@ -32,20 +32,31 @@ func (s sandboxSize) or(cpuCount, memoryMB int64) (_, _ int64) {
 	return *cmp.Or(s.CPUCount, &cpuCount), *cmp.Or(s.MemoryMB, &memoryMB)
 }
 
+// apply puts the size, if there is one, into a create.
+func (s sandboxSize) apply(req *client.SandboxCreateRequest) error {
+	if s == (sandboxSize{}) {
+		return nil
+	}
+	if cpus, mib := s.or(1, 1); cpus < 1 || mib < 1 {
+		return fault.New(fault.InvalidInput, "cpuCount and memoryMB must be positive")
+	}
+	if len(req.Containers) == 0 {
+		req.Containers = []client.Container{{}}
+	}
+	cpu, mem := quantities(s.or(0, 0))
+	req.Containers[0].Resources = &client.ResourceSpec{CPU: cpu, Mem: mem}
+	return nil
+}
+
 // createSized creates a sandbox of the given size. E2B's API has no warnings, so it is an error if the
 // template's size would win.
 func (c *call) createSized(req client.SandboxCreateRequest, size sandboxSize) (none client.SandboxResponse, _ error) {
 	if size == (sandboxSize{}) {
 		return c.api.CreateSandbox(c.ctx, req)
 	}
-	if cpus, mib := size.or(1, 1); cpus < 1 || mib < 1 {
-		return none, fault.New(fault.InvalidInput, "cpuCount and memoryMB must be positive")
+	if err := size.apply(&req); err != nil {
+		return none, err
 	}
-	if len(req.Containers) == 0 {
-		req.Containers = []client.Container{{}}
-	}
-	cpu, mem := quantities(size.or(0, 0))
-	req.Containers[0].Resources = &client.ResourceSpec{CPU: cpu, Mem: mem}
 	dry := req
 	dry.NamedVolumes = nil // the sandbox of a repeated request holds them
 	preview, err := c.api.PreviewSandbox(c.ctx, dry)
