@@ -353,16 +353,31 @@ provide_python_checks() {
 # provide_harnesses makes a virtual environment in .tools/harnesses for each list of
 # test/harnesses/pins. The frameworks need different versions of their dependencies.
 provide_harnesses() {
-	local pins dir
+	local pins
+	for pins in "$ROOT"/test/harnesses/pins/*.txt; do harness_environment "$pins" --no-compile; done
+}
+
+# harness_environment PINS [PIP-FLAG...] makes a virtual environment in .tools/harnesses, named after its file of pins.
+harness_environment() {
+	local pins=$1 dir
+	dir=$TOOLS/harnesses/$(basename "$pins" .txt)
 	from_conda harnesses/python python=3.13.16
-	for pins in "$ROOT"/test/harnesses/pins/*.txt; do
-		dir=$TOOLS/harnesses/$(basename "$pins" .txt)
-		! cmp -s "$pins" "$dir/installed" || continue
-		say "installing into ${dir#"$ROOT"/}: the packages of ${pins#"$ROOT"/}"
-		"$TOOLS/harnesses/python/bin/python" -m venv --clear "$dir"
-		quiet "harnesses" "$dir/bin/python" -m pip install --no-deps --no-compile --only-binary :all: -r "$pins"
-		cp "$pins" "$dir/installed"
-	done
+	! cmp -s "$pins" "$dir/installed" || return 0
+	say "installing into ${dir#"$ROOT"/}: the packages of ${pins#"$ROOT"/}"
+	"$TOOLS/harnesses/python/bin/python" -m venv --clear "$dir"
+	quiet "harnesses" "$dir/bin/python" -m pip install --no-deps --only-binary :all: "${@:2}" -r "$pins"
+	cp "$pins" "$dir/installed"
+}
+
+provide_docker_py() { python_packages test/dockerrig/requirements.txt docker-py "Docker's Python library"; }
+
+# provide_docker_harnesses NAME... installs these harnesses of test/dockerharnesses, and the project that they work on.
+# The packages are compiled, because some are copied into images, where every container would compile them again.
+provide_docker_harnesses() {
+	local name
+	for name; do harness_environment "$ROOT/test/dockerharnesses/pins/$name.txt"; done
+	provide_pip
+	quiet "image of a published project" "$ROOT/scripts/testbed.sh"
 }
 
 # provide_llama puts llama.cpp and a small model, model.gguf, into .tools/llama.

@@ -16,6 +16,7 @@
 #   real: run, with the agents, projects and packages of test/real
 #   team: the image and the project of test/team
 #   harnesses: run, with the Python packages and the image of test/harnesses
+#   docker-clients: run and docker, with Docker's Python library; docker-harnesses: also the packages and images of test/dockerharnesses
 #   everyday: run, with the image of test/everyday
 #   linux: run, with runc and the image of test/linux
 #   desktop: ui, with the desktop starter's packages and E2B's desktop SDKs
@@ -26,7 +27,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|linux|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|arm64|deploy'
+levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|linux|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|docker-clients|docker-harnesses|arm64|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 case $level in
@@ -87,6 +88,19 @@ harnesses)
 	provide_sdk_packages
 	provide_python_checks
 	"$0" docker
+	exit
+	;;
+docker-clients)
+	"$0" run
+	"$0" docker
+	provide_busybox
+	provide_docker_py
+	quiet "Go modules" go -C "$ROOT" mod download
+	exit
+	;;
+docker-harnesses)
+	"$0" docker-clients
+	provide_docker_harnesses swe-bench swe-rex openhands
 	exit
 	;;
 everyday)
@@ -200,6 +214,8 @@ fi
 [ "$level" != bench ] || provide_squid # for bench/egress
 [ "$level" != bench ] || provide_mitmproxy # for bench/egress
 [ "$level" != bench ] || provide_desktop # for bench/e2b
+[ "$level" != bench ] || "$0" docker-clients # for bench/docker
+[ "$level" != bench ] || provide_docker_harnesses swe-bench # for bench/docker
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_python_sdk
 [ "$level" = run ] || provide_cube_sdk

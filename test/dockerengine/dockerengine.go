@@ -79,6 +79,9 @@ func (e *Engine) Enter(program ...string) []string {
 	return append([]string{"nsenter", "-t", strconv.Itoa(e.pid), "-m", "-p", "-n"}, program...)
 }
 
+// Socket returns the path at which programs outside the engine's namespaces reach its API.
+func (e *Engine) Socket() string { return "/proc/" + strconv.Itoa(e.pid) + "/root/run/docker.sock" }
+
 // Running reports whether dockerd has not ended.
 func (e *Engine) Running() bool {
 	select {

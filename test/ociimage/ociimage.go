@@ -1,4 +1,4 @@
-// Package ociimage pushes one-layer images to the registries of tests, demos and benchmarks.
+// Package ociimage pushes images to the registries of tests, demos and benchmarks.
 package ociimage
 
 import (
@@ -23,11 +23,12 @@ func File(path string) tarball.Opener {
 // Push makes a root file system, given as a tar archive, an image for this machine's architecture,
 // and pushes it to a registry that may lack TLS. The layer is compressed at gzipLevel.
 func Push(ctx context.Context, reference string, files tarball.Opener, gzipLevel int, config v1.Config) error {
+	return PushLayers(ctx, reference, gzipLevel, config, files)
+}
+
+// PushLayers is like [Push] for an image with several layers, the lowest first.
+func PushLayers(ctx context.Context, reference string, gzipLevel int, config v1.Config, layers ...tarball.Opener) error {
 	ref, err := name.ParseReference(reference, name.Insecure)
-	if err != nil {
-		return err
-	}
-	layer, err := tarball.LayerFromOpener(files, tarball.WithCompressionLevel(gzipLevel))
 	if err != nil {
 		return err
 	}
@@ -35,8 +36,14 @@ func Push(ctx context.Context, reference string, files tarball.Opener, gzipLevel
 	if err != nil {
 		return err
 	}
-	if image, err = mutate.AppendLayers(image, layer); err != nil {
-		return err
+	for _, files := range layers {
+		layer, err := tarball.LayerFromOpener(files, tarball.WithCompressionLevel(gzipLevel))
+		if err != nil {
+			return err
+		}
+		if image, err = mutate.AppendLayers(image, layer); err != nil {
+			return err
+		}
 	}
 	return remote.Write(ref, image, remote.WithContext(ctx))
 }
