@@ -22,8 +22,10 @@ save_patch() {
 take_newer() { cp -rT "$work/more_itertools-$newer/$1" "$work/root/testbed/$1"; }
 
 # passing_tests prints the sorted names of the tests that pass. Failures are expected, so pytest's status is ignored.
+# Tests that depend on the clock or on chance are left out, so that they decide no verdict.
 passing_tests() {
-	{ in_testbed python3 -B -m pytest -p no:cacheprovider -rp --tb=no tests/test_more.py || true; } | sed -n 's/^PASSED //p' | LC_ALL=C sort
+	{ in_testbed python3 -B -m pytest -p no:cacheprovider -rp --tb=no -k 'not (TimeLimited or Sample)' tests/test_more.py || true; } |
+		sed -n 's/^PASSED //p' | LC_ALL=C sort
 }
 
 if ! [ -d "$out" ]; then
@@ -36,7 +38,7 @@ if ! [ -d "$out" ]; then
 		tar -xf "$work/more_itertools-$version.tar.gz" -C "$work" --no-same-owner
 	done
 	unshare --mount mmdebstrap --quiet --mode=root --variant=apt --keyring="$ROOT/internal/templates/starter/debian/keys" \
-		--include=python3,python3-pytest,git,patch,procps,tini --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
+		--include=python3,python3-pytest,git,patch,passwd,procps,tini --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
 		trixie "$work/root" "deb ${DEBIAN_MIRROR:-http://deb.debian.org/debian} trixie main"
 	mv "$work/more_itertools-$older" "$work/root/testbed"
 	chroot "$work/root" useradd --create-home --shell /bin/bash --uid 10001 openhands
