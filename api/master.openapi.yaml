@@ -2502,6 +2502,12 @@ paths:
           required: false
           schema:
             type: string
+        - name: pulled
+          in: query
+          description: "true: only the templates of pulls, and of creates from images"
+          required: false
+          schema:
+            type: boolean
       responses:
         "200":
           description: OK
@@ -2932,6 +2938,53 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/MigrateAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/template/pull:
+    get:
+      operationId: getCubeTemplatePull
+      tags:
+        - templates
+      summary: Returns the template that was last pulled for an image, without asking its registry, and postpones its expiry.
+      parameters:
+        - name: image
+          in: query
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TemplateAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    post:
+      operationId: postCubeTemplatePull
+      tags:
+        - templates
+      summary: Returns the template that a create from an image would use, and waits for its build if there is none.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/PullRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TemplateAnswer"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -5652,6 +5705,9 @@ components:
         resources:
           description: The sandbox's size, unless the template fixes it.
           $ref: "#/components/schemas/Quantity"
+        no_start:
+          description: Runs neither the start command nor the template's readiness probe. It excludes `command` and `args`.
+          type: boolean
         working_dir:
           description: Replaces the template's working directory.
           type: string
@@ -9094,6 +9150,24 @@ components:
         - uploads
         - freed_bytes
         - kept
+    PullRequest:
+      description: Prepares an image for creates.
+      type: object
+      properties:
+        requestID:
+          description: Returned in the response, to identify the request.
+          type: string
+        image:
+          description: An image in a registry.
+          type: string
+        registry_username:
+          description: The login for a private image.
+          type: string
+        registry_password:
+          description: The password or token of that login; never stored or logged.
+          type: string
+      required:
+        - image
     Quantity:
       description: Requests resources as quantities with units.
       type: object

@@ -29,6 +29,8 @@ type Container struct {
 	Args      []string      `json:"args,omitempty" max:"32768"`    // replaces the start command's arguments
 	Envs      []KeyValue    `json:"envs,omitempty" max:"10000"`    // variables of every process
 	Resources *ResourceSpec `json:"resources,omitempty"`           // the sandbox's size, unless the template fixes it
+	// NoStart runs neither the start command nor the template's readiness probe. It excludes Command and Args.
+	NoStart bool `json:"no_start,omitempty"`
 
 	WorkingDir string     `json:"working_dir,omitempty"` // replaces the template's working directory
 	DNS        *DNSConfig `json:"dns_config,omitempty"`  // replaces the template's resolver settings

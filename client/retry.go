@@ -50,6 +50,7 @@ var repeatable = map[string]apicall.Repeat{
 	"POST /cube/sandbox/revoke":      apicall.OnFailover,
 	"POST /cube/sandbox/preview":     apicall.OnFailover,
 	"POST /cube/sandbox/exec/resize": apicall.OnFailover,
+	"POST /cube/template/pull":       apicall.OnFailover,
 	"POST /cube/schedule":            apicall.OnFailover,
 	"POST /cube/snapshot/persist":    apicall.OnFailover,
 	"DELETE /cube/snapshot":          apicall.OnFailover,

@@ -95,6 +95,7 @@ type TemplateQuery struct {
 	AliasPrefix  string
 	Image        string // substring of the image's name or digest
 	Search       string // part of the ID, alias or image, in any case
+	Pulled       bool   // only the templates of [Client.PullImage], and of creates from images
 	Limit        int    // page size
 	Cursor       string // returned with the previous page
 }
@@ -125,7 +126,7 @@ func (c *Client) ListTemplates(ctx context.Context, q TemplateQuery) ([]Template
 // page, which is empty after the last.
 func (c *Client) ListTemplatesPage(ctx context.Context, q TemplateQuery) (page []Template, next string, err error) {
 	path := query{}.set("status", q.Status).set("instance_type", q.InstanceType).set("alias", q.AliasPrefix).set("image", q.Image).set("q", q.Search).
-		set("cursor", q.Cursor).limit(max(q.Limit, 0)).on("/cube/template")
+		flag("pulled", q.Pulled).set("cursor", q.Cursor).limit(max(q.Limit, 0)).on("/cube/template")
 	resp, err := callFor[TemplateListResponse](ctx, c, http.MethodGet, path, nil)
 	return resp.Data, resp.NextCursor, err
 }

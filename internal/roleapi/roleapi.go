@@ -36,6 +36,7 @@ const (
 	PathTemplateCompat   = "/cube/template/compat"
 	PathTemplateGC       = "/cube/template/gc"
 	PathAudit            = "/cube/audit"
+	PathPull             = "/cube/template/pull"
 	PathFromImage        = "/cube/template/from-image"
 	PathRedo             = "/cube/template/redo"
 	PathMigrate          = "/cube/template/migrate"

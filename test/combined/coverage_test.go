@@ -36,6 +36,7 @@ var excuses = []struct{ pattern, reason string }{
 	{`.* requestID`, "only echoed, except by the calls that draw it"},
 	{`create Containers.Security.(Privileged|Capabilities.AddAmbient)`, "always refused"},
 	{`create Containers.Security.Capabilities.MicroVMOnly`, "the hosts have only gVisor"},
+	{`create Containers.NoStart`, "each sandbox here runs a web server as its start command; see test/dockerapi"},
 	{`create Containers.DNS.Servers`, "needs a resolver; see test/egress"},
 }
 

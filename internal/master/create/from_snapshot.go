@@ -117,7 +117,10 @@ func (p *plan) inheritLifecycle(was spec.StoredSnapshot) {
 
 // inheritContainer fills in what c leaves unset.
 func inheritContainer(c, was client.Container) client.Container {
-	if len(c.Command) == 0 {
+	if len(c.Command)+len(c.Args) == 0 {
+		c.NoStart = c.NoStart || was.NoStart
+	}
+	if len(c.Command) == 0 && !c.NoStart {
 		c.Command = was.Command
 		if len(c.Args) == 0 {
 			c.Args = was.Args

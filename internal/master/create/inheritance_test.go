@@ -61,6 +61,7 @@ var inheritanceOf = map[string]inheritance{
 	"InsIP":              notInherited,
 
 	"Containers.Command":         inherited,
+	"Containers.NoStart":         inherited,
 	"Containers.Args":            inherited,
 	"Containers.Envs":            inherited,
 	"Containers.WorkingDir":      inherited,

@@ -209,6 +209,9 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 	}
 	var command, args []string
 	for _, c := range r.Containers {
+		if c.NoStart && len(c.Command)+len(c.Args) > 0 {
+			return fault.New(fault.InvalidInput, "no_start cannot be combined with command or args")
+		}
 		command = c.Command
 		args = c.Args
 		all = append(all, c.Envs...)

@@ -132,6 +132,10 @@ func (r *Resolved) setProgram(image template.ImageConfig, t *client.ContainerOve
 	if len(run.entrypoint) > 0 {
 		r.Command = slices.Concat(run.entrypoint, run.args)
 	}
+	if slices.ContainsFunc(requested, func(c client.Container) bool { return c.NoStart }) {
+		r.Command = nil
+		r.Probe = nil
+	}
 }
 
 // setEnvs merges the environment, and returns the names that only the request has.

@@ -34,6 +34,7 @@ func parseFilter(r *http.Request) (f templatedb.Filter, err error) {
 		return f, err
 	}
 	f.NotImage = hiddenImage(f)
+	f.Pulled = q.Get("pulled") == "true"
 	if statuses := q.Get("status"); statuses != "" {
 		for status := range strings.SplitSeq(statuses, ",") {
 			s, err := roleapi.TemplateStatus.Parse(strings.ToUpper(strings.TrimSpace(status)))

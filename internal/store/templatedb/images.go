@@ -2,6 +2,7 @@ package templatedb
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/store"
@@ -24,6 +25,20 @@ func FindImageTemplate(ctx context.Context, tx *store.Tx, key []byte, since time
 		WHERE i.image_key = ? AND i.used_us >= ? AND d.state = ? AND a.state = ? ORDER BY i.used_us DESC LIMIT 1`,
 		[]any{key, since.UnixMicro(), string(template.Ready), string(template.ArtifactReady)}, &id)
 	return id, err
+}
+
+// FindPulledTemplate returns the tenant's ready template of an image that was last used, and the time of that use.
+// The ID is empty if there is none. Without a digest, image matches each digest that its name has had.
+func FindPulledTemplate(ctx context.Context, tx *store.Tx, tenant, image string) (id template.ID, used time.Time, err error) {
+	prefix := image
+	if !strings.Contains(image, "@") {
+		prefix += "@"
+	}
+	var micros int64
+	_, err = tx.Row(ctx, `SELECT d.id, i.used_us FROM image_template i JOIN definition d ON d.id = i.template_id JOIN artifact a ON a.id = d.artifact_id
+		WHERE d.tenant = ? AND SUBSTR(d.image_ref, 1, ?) = ? AND d.state = ? AND a.state = ? ORDER BY i.used_us DESC LIMIT 1`,
+		[]any{[]byte(tenant), len(prefix), []byte(prefix), string(template.Ready), string(template.ArtifactReady)}, &id, &micros)
+	return id, time.UnixMicro(micros), err
 }
 
 // TouchImageTemplate records a use. It returns fault.VersionConflict if the template has expired.

@@ -19,6 +19,7 @@ type Filter struct {
 	Image        string // part of the image's name or digest
 	NotImage     string // omit the templates with exactly this image
 	Search       string // part of the ID, alias or image
+	Pulled       bool   // only templates that were built for creates from images
 	After        Cursor
 	Limit        int // default 100
 }
@@ -29,6 +30,7 @@ func (f Filter) where(tx *store.Tx, created, id, templateID, alias, image, diges
 	w.AndIf(f.Image != "", "(INSTR("+image+", ?) > 0 OR INSTR("+digest+", ?) > 0)", []byte(f.Image), []byte(f.Image))
 	found, args := tx.Search(f.Search).In(templateID, alias, image).Where()
 	w.AndIf(f.Search != "", found, args...)
+	w.AndIf(f.Pulled, "EXISTS (SELECT 1 FROM image_template WHERE image_template.template_id = "+templateID+")")
 	w.AndIf(f.NotImage != "", image+" <> ?", []byte(f.NotImage))
 	return w
 }
