@@ -24,7 +24,7 @@ var layers = map[string][][]string{
 		{"internal/login", "internal/jsonc", "internal/servicecheck"},
 		{"internal/buildcontext", "internal/cli", "internal/gitrepo"},
 		{"internal/devcontainer", "internal/mcpconfig"},
-		{"internal/clitest", "internal/localimage", "internal/imagecmd", "internal/eventcmd", "internal/hostcmd", "internal/keycmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/connectcmd", "internal/reportcmd", "internal/recovercmd", "internal/mcpcmd", "internal/tenantcmd", "internal/server"},
+		{"internal/clitest", "internal/dockercmd", "internal/localimage", "internal/imagecmd", "internal/eventcmd", "internal/hostcmd", "internal/keycmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/connectcmd", "internal/reportcmd", "internal/recovercmd", "internal/mcpcmd", "internal/tenantcmd", "internal/server"},
 		{"internal/templatecmd", "internal/agentcmd", "internal/installcmd"},
 		{"internal/sandboxcmd"},
 		{"internal/runcmd", "internal/workspacecmd"},

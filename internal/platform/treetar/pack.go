@@ -2,6 +2,7 @@ package treetar
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"strings"
 	"syscall"
 	"time"
 
@@ -23,6 +25,10 @@ type PackOptions struct {
 	Owners bool
 	// Exclude, if not nil, selects paths to omit, together with their descendants.
 	Exclude func(name string) bool
+	// Only, if not empty, names the one entry of the root to pack, in place of the root. It may be of any type.
+	Only string
+	// Rename, if not empty, is the root's name in the archive. It has no effect with Only.
+	Rename string
 }
 
 type inode struct{ dev, ino uint64 }
@@ -54,9 +60,10 @@ type packer struct {
 func Pack(ctx context.Context, w io.Writer, root *os.Root, o PackOptions) (skipped int, err error) {
 	out := tar.NewWriter(w)
 	p := &packer{ctx: ctx, root: root, out: out, o: o, budget: budget{limits: o.Limits}, links: map[inode]string{}}
-	info, err := root.Stat(".")
+	first := cmp.Or(o.Only, ".")
+	info, err := root.Lstat(first)
 	if err == nil {
-		err = p.add(".", info)
+		err = p.add(first, info)
 	}
 	if err != nil {
 		return p.skipped, err
@@ -97,10 +104,22 @@ func (p *packer) header(h *tar.Header) error {
 	if err := p.budget.take(h.Size); err != nil {
 		return err
 	}
+	if p.o.Rename != "" && p.o.Only == "" {
+		h = p.renamed(*h)
+	}
 	if err := p.out.WriteHeader(h); err != nil {
 		return fmt.Errorf("entry %q: %w", h.Name, err)
 	}
 	return nil
+}
+
+// renamed returns a header whose paths start with the root's name.
+func (p *packer) renamed(h tar.Header) *tar.Header {
+	h.Name = p.o.Rename + "/" + strings.TrimPrefix(h.Name, "./")
+	if h.Typeflag == tar.TypeLink {
+		h.Linkname = p.o.Rename + "/" + h.Linkname
+	}
+	return &h
 }
 
 func (p *packer) addDir(h *tar.Header) error {

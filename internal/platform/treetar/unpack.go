@@ -30,6 +30,8 @@ type UnpackOptions struct {
 	ApplyRoot bool
 	// KeepDirs preserves the mode and owner of existing directories.
 	KeepDirs bool
+	// KeepKinds refuses a directory in place of an existing file, and a file in place of an existing directory.
+	KeepKinds bool
 	// DropSpecialBits clears the setuid, setgid and sticky bits, and gives the target directory no
 	// permission that it lacked.
 	DropSpecialBits bool
@@ -145,6 +147,9 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return err
 	}
 	delete(u.held, name) // A later entry replaces an earlier one.
+	if err := u.checkKind(name, h.Typeflag == tar.TypeDir); err != nil {
+		return err
+	}
 	if h.Typeflag == tar.TypeDir {
 		if _, linked := u.systemLink(name); linked {
 			return nil // the directory behind it keeps its owner and mode
@@ -169,6 +174,20 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return fault.New(fault.ArchiveRefused, "entry %q: devices, pipes and unknown file types are not supported", name)
 	}
 	return entryError(name, err)
+}
+
+// checkKind enforces KeepKinds for an entry.
+func (u *unpacker) checkKind(name string, isDir bool) error {
+	if !u.o.KeepKinds {
+		return nil
+	}
+	if _, linked := u.systemLink(name); linked && isDir {
+		return nil
+	}
+	if info, err := u.root.Lstat(u.physical(name)); err == nil && info.IsDir() != isDir {
+		return fault.New(fault.ArchiveRefused, "entry %q: a directory and a file cannot replace each other", name)
+	}
+	return nil
 }
 
 // entryError adds the entry's name to err, and converts an escape from the root to fault.ArchiveRefused.

@@ -86,6 +86,7 @@ type Guest struct {
 	node         nodeProcess
 	builder      builder
 	commands     commandTable
+	container    atomic.Pointer[container] // nil unless `paddock docker` has created one
 }
 
 // New returns a Guest. It starts no goroutines or processes.
@@ -226,6 +227,7 @@ func (g *Guest) Handler() http.Handler {
 	mux.HandleFunc("GET "+commandlink.PathList, g.listCommands)
 	mux.HandleFunc("GET "+commandlink.PathWatch, g.watchCommand)
 	mux.HandleFunc("GET /paths", g.servePaths)
+	g.addContainerRoutes(mux)
 	if g.node.Command != nil {
 		mux.HandleFunc("GET "+g.node.Path, g.bridgeNode)
 	}

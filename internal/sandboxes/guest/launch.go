@@ -32,6 +32,8 @@ type launchSpec struct {
 	detached     bool // it will have no client, so its recent output and its status are kept for watchers
 	reattachable bool // its client may leave and return
 	e2b          bool // the caller is a client of E2B's API, and expects what envd does
+
+	containerMain bool // it is the main process of the sandbox's container
 }
 
 // isStart reports whether l is tagged as the sandbox's start command.
@@ -51,7 +53,7 @@ type program struct {
 
 func (g *Guest) prepare(l launchSpec) (program, error) {
 	v := g.settings.current()
-	env, err := environment(v, l, g.hostname())
+	env, err := environment(v, l, g.hostname(), g.container.Load())
 	if err != nil {
 		return program{}, err
 	}
@@ -81,8 +83,8 @@ func (g *Guest) prepare(l launchSpec) (program, error) {
 const maxEnvs = 10_000
 
 // environment merges, in increasing precedence, the guest's own variables, the container defaults, the
-// image's and the sandbox's variables, and the request's.
-func environment(v values, l launchSpec, hostname string) (map[string]string, error) {
+// image's and the sandbox's variables, those of the sandbox's container if c is not nil, and the request's.
+func environment(v values, l launchSpec, hostname string, c *container) (map[string]string, error) {
 	if n := len(l.config.GetEnvs()); n > maxEnvs {
 		return nil, badInput("envs has %d entries; the limit is %d", n, maxEnvs)
 	}
@@ -106,6 +108,7 @@ func environment(v values, l launchSpec, hostname string) (map[string]string, er
 		}
 	}
 	maps.Copy(env, v.envs)
+	c.adjustEnv(env, v.envs)
 	addUserPath(env, l.user)
 	for key, value := range l.config.GetEnvs() {
 		if err := checkEnv(key, value); err != nil {

@@ -130,7 +130,7 @@ func (g *Guest) startNode(socket string) error {
 		return err
 	}
 	defer null.Close()
-	variables, err := environment(g.settings.current(), launchSpec{user: account{name: "root", home: "/root"}}, g.hostname())
+	variables, err := environment(g.settings.current(), launchSpec{user: account{name: "root", home: "/root"}}, g.hostname(), nil)
 	if err != nil {
 		return err
 	}

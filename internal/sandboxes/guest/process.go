@@ -73,6 +73,11 @@ func (p *process) pid() uint32 {
 
 // start starts a process. If first is not nil, it is subscribed before any output is read.
 func (g *Guest) start(l launchSpec, first *subscriber) (*process, error) {
+	started, err := g.container.Load().admit(l)
+	if err != nil {
+		return nil, err
+	}
+	defer started()
 	prog, err := g.prepare(l)
 	if err != nil {
 		return nil, err

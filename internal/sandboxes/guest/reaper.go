@@ -140,6 +140,16 @@ func (r *reaper) signal(c *child, s syscall.Signal) error {
 	return c.family.signal(s)
 }
 
+// signalOnly is like signal, but spares the processes that c has started.
+func (r *reaper) signalOnly(c *child, s syscall.Signal) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if isClosed(c.done) {
+		return syscall.ESRCH
+	}
+	return syscall.Kill(c.pid, s)
+}
+
 // running returns the children that have not been reaped.
 func (r *reaper) running() []*child {
 	r.mu.Lock()

@@ -1,0 +1,165 @@
+// Package dockercmd implements `paddock docker`, which serves Docker's API to programs on this machine.
+package dockercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/frontends/dockerapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+)
+
+// statusFailed is the exit status after Paddock has failed a container. Docker's CLI uses it for errors of its own.
+const statusFailed = 125
+
+type options struct {
+	dockerapi.Config
+	network  cli.NetworkFlags
+	socket   string
+	pull     []string
+	pullFrom string
+}
+
+// Command returns `paddock docker`.
+func Command(a *cli.App) *cobra.Command {
+	var o options
+	c := &cobra.Command{
+		Use: "docker [-- COMMAND...]", Short: "Run a program that calls Docker, with its containers in sandboxes", Args: cli.Args(0, -1),
+		Long: `Serve a subset of Docker's API on a private socket, and run a command with DOCKER_HOST set to it.
+Each container is a sandbox, and each image is a template. Without a command, serve until interrupted.
+
+The exit status is the command's. If Paddock failed a container, it is 125, and that container's
+results are not valid. Containers expire ten minutes after the last "paddock docker" has stopped.`,
+		Example: `  paddock docker -- docker run --rm python:3.13 python -c 'print(6 * 7)'
+  paddock docker --ignore-cap SYS_ADMIN --memory 4Gi -- python -m swebench.harness.run_evaluation ...
+  paddock docker --pull-from images.txt -- true`,
+		RunE: func(c *cobra.Command, command []string) error {
+			if err := o.complete(a, c); err != nil {
+				return err
+			}
+			return a.WithClient(func(api *client.Client) error { return o.run(c.Context(), a, api, command) })
+		},
+	}
+	f := c.Flags()
+	f.SetInterspersed(false)
+	f.StringVar(&o.CPU, "cpu", "", "CPU of a container that asks for none, such as 500m (default: "+dockerapi.DefaultCPU+", or a template's own)")
+	f.StringVar(&o.Memory, "memory", "", "memory of a container that asks for none, such as 4Gi (default: "+dockerapi.DefaultMemory+", or a template's own)")
+	f.StringVar(&o.Disk, "disk", "", "writable disk space of each container, such as 20Gi (default: "+dockerapi.DefaultDisk+", or a template's own)")
+	f.StringVar(&o.Driver, "driver", "", "runtime: runsc, oci or microvm (default: the template's, else the host's)")
+	f.DurationVar(&o.Wait, "wait", time.Hour, "how long the create of a container waits for capacity or quota")
+	f.StringSliceVar(&o.IgnoredCaps, "ignore-cap", nil, "start containers without this capability when they ask for it, such as SYS_ADMIN")
+	f.StringVar(&o.socket, "socket", "", "path of the socket (default: in a new temporary directory)")
+	f.StringArrayVar(&o.pull, "pull", nil, "convert this image before serving; may be repeated")
+	f.StringVar(&o.pullFrom, "pull-from", "", "convert the images in this file, one on each line, before serving")
+	o.network.AddTo(c)
+	o.network.AddInjectTo(c)
+	f.Lookup("allow-internet-access").Usage += " (default: true, unless --allow-out is given)"
+	_ = f.MarkHidden("no-public-traffic") // containers never get any; the flag exists
+	return c
+}
+
+// complete checks the flags, so that a mistake in one stops the command before its first container.
+func (o *options) complete(a *cli.App, c *cobra.Command) error {
+	if o.Wait < 0 || o.Wait > client.MaxWait*time.Second {
+		return fault.New(fault.InvalidInput, "--wait %s: must be 0 to 24h", o.Wait)
+	}
+	_, cpuErr := sandbox.MilliCPU(cmp.Or(o.CPU, dockerapi.DefaultCPU))
+	_, memoryErr := sandbox.Bytes(cmp.Or(o.Memory, dockerapi.DefaultMemory), "Mi")
+	_, diskErr := sandbox.Bytes(cmp.Or(o.Disk, dockerapi.DefaultDisk), "Gi")
+	_, capErr := sandbox.Capabilities(nil, o.IgnoredCaps)
+	if err := cmp.Or(cpuErr, memoryErr, diskErr, capErr, host.CheckDriver(o.Driver)); err != nil {
+		return err
+	}
+	o.Network = *cmp.Or(o.network.Config(a, c), &client.NetworkConfig{})
+	o.Network.AllowInternetAccess = cmp.Or(o.Network.AllowInternetAccess, new(len(o.Network.AllowOut) == 0))
+	o.Version = a.Version
+	o.Warn = func(message string) { a.Warnf("%s", message) }
+	listed, err := readImageList(o.pullFrom)
+	o.pull = append(o.pull, listed...)
+	return err
+}
+
+func (o *options) run(ctx context.Context, a *cli.App, api *client.Client, command []string) error {
+	o.API = api
+	server, err := dockerapi.New(ctx, o.Config)
+	if err != nil {
+		return err
+	}
+	if err := pullAll(ctx, a, server, o.pull); err != nil {
+		return err
+	}
+	listener, remove, err := listen(ctx, o.socket)
+	if err != nil {
+		return err
+	}
+	defer remove()
+	address := "unix://" + filepath.ToSlash(listener.Addr().String())
+	if len(command) == 0 {
+		cli.Printf(a.Stdout, "export DOCKER_HOST=%s\n", address)
+		return reportFailures(a, server.Serve(ctx, listener), server.Failures)
+	}
+	// After Ctrl-C, the command still needs the server to remove its containers.
+	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	served := make(chan error, 1)
+	go func() { served <- server.Serve(serving, listener) }()
+	err = runCommand(a, command, address)
+	server.Linger(serving)
+	stop()
+	return reportFailures(a, cmp.Or(<-served, err), server.Failures)
+}
+
+// listen creates a socket that only this user can connect to, because it acts with the user's login.
+func listen(ctx context.Context, path string) (_ net.Listener, remove func(), _ error) {
+	remove = func() {}
+	if path == "" {
+		dir, err := os.MkdirTemp("", "paddock-docker-")
+		if err != nil {
+			return nil, nil, fault.Wrap(fault.BadConfig, err, "create a directory for the socket")
+		}
+		path = filepath.Join(dir, "docker.sock")
+		remove = func() { _ = os.RemoveAll(dir) }
+	}
+	path, err := filepath.Abs(path)
+	var listener net.Listener
+	if err == nil {
+		listener, err = new(net.ListenConfig).Listen(ctx, "unix", path)
+	}
+	if err == nil {
+		if err = os.Chmod(path, 0o600); err != nil {
+			err = errors.Join(err, listener.Close())
+		}
+	}
+	if err != nil {
+		remove()
+		return nil, nil, &fault.Error{
+			Code: fault.InvalidInput, Message: "create the socket", Cause: err,
+			Remedy: "pass --socket with a path of under 100 bytes at which no file exists",
+		}
+	}
+	return listener, remove, nil
+}
+
+// reportFailures names the containers that Paddock has failed. If there are any, it replaces the command's result.
+func reportFailures(a *cli.App, result error, list func() []dockerapi.Failure) error {
+	failures := list()
+	if len(failures) == 0 {
+		return result
+	}
+	cli.Printf(a.Stderr, "error: Paddock failed these containers, so their results are not valid; run their jobs again:\n")
+	for _, f := range failures {
+		cli.Printf(a.Stderr, "  %s: %v\n", f.Container, f.Err)
+	}
+	return cli.ExitStatus(statusFailed)
+}

@@ -1,0 +1,320 @@
+package dockerapi
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
+)
+
+const (
+	defaultStopSeconds = 10
+	// drainTimeout is how long a removal waits for clients to read the container's last output.
+	drainTimeout = 2 * time.Second
+	// killTimeout is how long a forced removal waits for the guest. The sandbox's end kills the processes anyway.
+	killTimeout = 3 * time.Second
+)
+
+func (c *container) notRunning() error { return conflict("container %s is not running", c.id) }
+
+func (c *container) serveStart(w http.ResponseWriter, r request) error {
+	if err := readBody(r, &struct{}{}); err != nil {
+		return err
+	}
+	c.starting.Lock()
+	defer c.starting.Unlock()
+	state, err := c.refresh(r.Context())
+	switch {
+	case err != nil:
+		return err
+	case state.Paused:
+		return conflict("cannot start a paused container, try unpause instead")
+	case state.Running:
+		return reply(w, http.StatusNotModified, nil)
+	case c.Host.AutoRemove && state.Exits > 0:
+		return conflict("container is marked for removal and cannot be started")
+	}
+	start := containerlink.Start{Exits: state.Exits}
+	ports, listenErr := c.publish(state.Exits)
+	if listenErr != nil {
+		start.Failure = listenErr.Error()
+	} else if start.Ports, err = json.Marshal(ports.bound); err != nil {
+		return err
+	}
+	c.update(func() { c.ports = ports })
+	if state, err = c.change(c.ctx, containerlink.PathStart, start); err != nil {
+		return err
+	}
+	switch {
+	case listenErr != nil:
+		return listenErr
+	case state.Failure != "":
+		return invalid("%s", startFailure(c.Config.command()[0], state.ExitCode, state.Failure))
+	}
+	return reply(w, http.StatusNoContent, nil)
+}
+
+// startFailure explains why a process did not start. Docker's CLI derives its exit status from these words.
+func startFailure(program string, exitCode int, cause string) string {
+	switch exitCode {
+	case containerlink.ExitNotFound:
+		cause = "executable file not found (" + cause + ")"
+	case containerlink.ExitDenied:
+		cause = "permission denied (" + cause + ")"
+	}
+	return "unable to start container process: exec: " + strconv.Quote(program) + ": " + cause
+}
+
+func (c *container) signal(ctx context.Context, number int) error {
+	_, err := c.change(ctx, containerlink.PathSignal, containerlink.Signal{ID: rand.Text(), Number: number})
+	return err
+}
+
+// terminate sends a signal, and waits until the run that state describes has ended.
+func (c *container) terminate(ctx context.Context, state containerlink.State, signal int) error {
+	if err := c.signal(ctx, signal); err != nil && !c.isRemoved() {
+		return err
+	}
+	return c.await(ctx, func() bool { return c.state.Exits > state.Exits || c.removed })
+}
+
+func (c *container) serveStop(w http.ResponseWriter, r request) error {
+	defer c.s.beginCleanup()()
+	signal, err := parseSignal(cmp.Or(r.param("signal"), c.Config.StopSignal), sigterm)
+	if err != nil {
+		return err
+	}
+	seconds := *cmp.Or(c.Config.StopTimeout, new(defaultStopSeconds))
+	if text := r.param("t"); text != "" {
+		if seconds, err = strconv.Atoi(text); err != nil {
+			return invalid("the timeout %.30q is not a number of seconds", text)
+		}
+	}
+	state, err := c.refresh(r.Context())
+	if err != nil {
+		return err
+	}
+	if !state.Running {
+		return reply(w, http.StatusNotModified, nil)
+	}
+	// As in Docker, a stop goes on when its caller leaves.
+	if err := c.signal(c.ctx, signal); err != nil && !c.isRemoved() {
+		return err
+	}
+	grace := c.s.ctx
+	if seconds >= 0 {
+		var cancel context.CancelFunc
+		grace, cancel = context.WithTimeout(grace, time.Duration(min(seconds, 1<<30))*time.Second)
+		defer cancel()
+	}
+	err = c.await(grace, func() bool { return c.state.Exits > state.Exits || c.removed })
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = c.terminate(c.s.ctx, state, sigkill)
+	}
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusNoContent, nil)
+}
+
+func (c *container) serveKill(w http.ResponseWriter, r request) error {
+	defer c.s.beginCleanup()()
+	signal, err := parseSignal(r.param("signal"), sigkill)
+	if err != nil {
+		return err
+	}
+	state, err := c.refresh(r.Context())
+	switch {
+	case err != nil:
+	case !state.Running:
+		err = conflict("cannot kill container: %s: %v", r.ref, c.notRunning())
+	case signal == sigkill:
+		err = c.terminate(r.Context(), state, signal)
+	default:
+		err = c.signal(r.Context(), signal)
+	}
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusNoContent, nil)
+}
+
+// serveWait sends the response's header at once, which tells the client that it may start the container.
+func (c *container) serveWait(w http.ResponseWriter, r request) error {
+	before, err := c.refresh(r.Context())
+	if err != nil {
+		return err
+	}
+	var ready func() bool
+	switch condition := r.param("condition"); condition {
+	case "", "not-running":
+		ready = func() bool { return !before.Running || c.state.Exits > before.Exits }
+	case "next-exit":
+		ready = func() bool { return c.state.Exits > before.Exits || c.removed }
+	case "removed":
+		ready = func() bool { return c.removed }
+	default:
+		return invalid("invalid condition: %.30q", condition)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = http.NewResponseController(w).Flush() // the client may have left
+	if err := c.await(r.Context(), ready); err != nil {
+		// A body with any status could pass for a result. Docker's CLI prints one that is not JSON, and docker-py raises.
+		_, _ = io.WriteString(w, err.Error())
+		return nil //nolint:nilerr // the response has begun
+	}
+	_ = json.NewEncoder(w).Encode(object{"StatusCode": c.current().ExitCode}) // the client may have left
+	return nil
+}
+
+func (c *container) servePause(w http.ResponseWriter, r request) error {
+	return c.setPaused(w, r, true)
+}
+
+func (c *container) serveUnpause(w http.ResponseWriter, r request) error {
+	return c.setPaused(w, r, false)
+}
+
+func (c *container) setPaused(w http.ResponseWriter, r request, paused bool) error {
+	state, err := c.refresh(r.Context())
+	switch {
+	case err != nil:
+	case !paused && !state.Paused:
+		err = conflict("Container %s is not paused", c.id)
+	case !state.Running:
+		err = c.notRunning()
+	case paused && state.Paused:
+		err = conflict("container %s is already paused", c.id)
+	default:
+		_, err = c.change(r.Context(), containerlink.PathPause, containerlink.Pause{Paused: paused})
+	}
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusNoContent, nil)
+}
+
+// terminalSize reads the parameters of a resize.
+func terminalSize(r request) (containerlink.Size, error) {
+	rows, rowsErr := strconv.ParseUint(r.param("h"), 10, 16)
+	columns, columnsErr := strconv.ParseUint(r.param("w"), 10, 16)
+	if rowsErr != nil || columnsErr != nil {
+		return containerlink.Size{}, invalid("h and w must be numbers from 0 to 65535")
+	}
+	return containerlink.Size{Rows: uint32(rows), Columns: uint32(columns)}, nil
+}
+
+func (c *container) serveResize(w http.ResponseWriter, r request) error {
+	size, err := terminalSize(r)
+	if err != nil {
+		return err
+	}
+	state, err := c.change(r.Context(), containerlink.PathResize, size)
+	if err != nil {
+		return err
+	}
+	if !state.Running {
+		return c.notRunning()
+	}
+	return reply(w, http.StatusOK, nil)
+}
+
+// removeContainer also removes a container that has failed, or whose guest does not respond.
+func (s *Server) removeContainer(w http.ResponseWriter, r request) error {
+	defer s.beginCleanup()()
+	c, sandbox, err := s.locate(r.Context(), r.ref)
+	if err != nil {
+		return err
+	}
+	ctx := r.Context()
+	if r.flag("force") {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, killTimeout)
+		defer cancel()
+	}
+	if c == nil {
+		if c, err = s.adopt(ctx, sandbox); err != nil {
+			if !r.flag("force") && !errors.Is(err, fault.NotFound) {
+				return err
+			}
+			c = s.newContainer(sandbox)
+			c.failure = err
+			defer c.cancel()
+		}
+	}
+	if c.failed() == nil {
+		if err := c.prepareRemoval(ctx, r.flag("force")); err != nil {
+			return err
+		}
+	}
+	if err := c.remove(); err != nil {
+		return err
+	}
+	return reply(w, http.StatusNoContent, nil)
+}
+
+// prepareRemoval ends the container's processes if force allows that, and lets clients read their last output.
+func (c *container) prepareRemoval(ctx context.Context, force bool) error {
+	state, err := c.refresh(ctx)
+	switch {
+	case c.isRemoved():
+		return noSuchContainer(c.id)
+	case err != nil:
+		return nil //nolint:nilerr // a container that has failed can be removed
+	case state.Running && !force:
+		return conflict(`cannot remove container "/%s": container is %s: stop the container before removing or force remove`, c.name, status(state))
+	}
+	c.update(func() { c.removing = true })
+	if state.Running {
+		_ = c.terminate(ctx, state, sigkill) // the end of the sandbox does the same
+	}
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	_ = c.await(ctx, func() bool { return c.execs == 0 && (c.state.Readers == 0 || !state.Running && state.Exits == 0) })
+	return nil
+}
+
+// autoRemove removes a container with --rm, once its clients have all of its output.
+func (c *container) autoRemove(done func()) {
+	defer done()
+	if c.await(c.s.ctx, func() bool { return c.state.Readers == 0 && c.execs == 0 }) != nil {
+		return
+	}
+	if err := c.remove(); err != nil {
+		_ = c.lose(err) // a client may be waiting for the removal
+	}
+}
+
+// remove deletes the container's sandbox.
+func (c *container) remove() error {
+	ctx, api, id := c.s.ctx, c.s.API, c.sandbox.SandboxID
+	labels := maps.Clone(c.sandbox.Labels)
+	labels[labelRemoved] = "true"
+	_, err := retry(ctx, patience, func() (struct{}, error) {
+		_, err := api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Labels: &labels})
+		if transient(err) && !errors.Is(err, fault.HostUnreachable) {
+			return struct{}{}, err
+		}
+		c.update(func() { c.deleting = true })
+		err = api.DeleteSandbox(ctx, id)
+		// The master finishes a delete whose host is unreachable, and the name is free already.
+		if errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.SandboxNotFound) || errors.Is(err, fault.SandboxGone) {
+			err = nil
+		}
+		return struct{}{}, err
+	})
+	if err == nil {
+		c.forget()
+	}
+	return err
+}

@@ -1,0 +1,190 @@
+// Package dockerapi serves a subset of Docker's Engine API to programs on the user's own machine.
+//
+// It is a client of the master. A container is a sandbox whose guest runs the main process and keeps its state and
+// log (see package containerlink), so this package stores nothing, and several servers see the same containers.
+// An image is a template.
+//
+// A harness may grade output that was cut short as a wrong answer. So when Paddock fails a container, every later
+// call on that container fails, and [Server.Failures] names it.
+package dockerapi
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
+)
+
+const (
+	// patience is how long a call is repeated while Paddock is unreachable. A guest waits as long for its clients.
+	patience = 2 * time.Minute
+	// lingerQuiet is how long Linger waits for a further call.
+	lingerQuiet = time.Second
+	lingerLimit = 30 * time.Second
+)
+
+// Config has the dependencies and settings of a Server.
+type Config struct {
+	API     *client.Client
+	Version string // of Paddock
+
+	// CPU, Memory and Disk are the sizes of containers that ask for none. An empty one means the template's size
+	// for a template, and a default for an image.
+	CPU, Memory, Disk string
+	Driver            string
+	Network           client.NetworkConfig
+	Wait              time.Duration // how long a create waits for capacity or quota
+	IgnoredCaps       []string      // capabilities that are dropped from requests
+
+	// Warn reports a problem that no response can carry. It is called concurrently.
+	Warn func(message string)
+}
+
+// Failure is a container that Paddock has failed.
+type Failure struct {
+	Container string // its name
+	Err       error
+}
+
+// Server serves Docker's API for one tenant.
+type Server struct {
+	Config
+	ctx        context.Context // ends when the server stops
+	stop       context.CancelFunc
+	tenant     string // its ID
+	tenantName string
+	platform   string // of the hosts, such as "linux/amd64"
+	work       sync.WaitGroup
+
+	imageConfigs sync.Map // template ID to imageConfig
+	imageIDs     sync.Map // image ID to image
+
+	mu         sync.Mutex
+	containers map[string]*container // by ID
+	execs      map[string]*execution // by ID
+	failures   []Failure
+	cleanups   int       // stops and removals in progress
+	lastCall   time.Time // when the last call began, or the last cleanup ended
+}
+
+// New returns a server after it has checked the login, and that the master has the routes that it needs.
+func New(ctx context.Context, c Config) (*Server, error) {
+	caller, err := c.API.WhoAmI(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := c.API.FindPulledImage(ctx, "scratch"); err != nil && !errors.Is(err, fault.ImageNotFound) {
+		return nil, err
+	}
+	limits, err := c.API.UploadLimits(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := &Server{Config: c, tenant: caller.TenantID, tenantName: caller.Tenant, platform: limits.Platform, containers: map[string]*container{}, execs: map[string]*execution{}}
+	s.ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	return s, nil
+}
+
+// Serve serves l and keeps the tenant's containers from expiring, until ctx ends. The containers keep running.
+func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	web := &http.Server{Handler: s, ReadHeaderTimeout: time.Minute, BaseContext: func(net.Listener) context.Context { return s.ctx }}
+	defer context.AfterFunc(ctx, func() { _ = web.Close() })()
+	s.work.Go(func() {
+		s.renew(s.ctx)
+		periodic.Run(s.ctx, renewInterval, s.renew)
+	})
+	err := web.Serve(l)
+	s.mu.Lock()
+	s.stop()
+	s.mu.Unlock()
+	s.work.Wait()
+	if errors.Is(err, http.ErrServerClosed) {
+		return nil
+	}
+	return err
+}
+
+// track makes Serve wait until done is called, unless it is already waiting.
+func (s *Server) track() (done func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return func() {}
+	}
+	s.work.Add(1)
+	return s.work.Done
+}
+
+// Linger returns when the programs that used the server seem to have finished their cleanup. Some start
+// `docker stop` in the background as they exit.
+func (s *Server) Linger(ctx context.Context) {
+	for start := time.Now(); time.Since(start) < lingerLimit; {
+		remaining := slices.ContainsFunc(s.known(), (*container).awaitsCleanup)
+		s.mu.Lock()
+		busy := s.cleanups > 0 || remaining && min(time.Since(start), time.Since(s.lastCall)) < lingerQuiet
+		s.mu.Unlock()
+		if !busy || backoff.Sleep(ctx, 10*time.Millisecond) != nil {
+			return
+		}
+	}
+}
+
+// beginCleanup makes Linger wait until done is called.
+func (s *Server) beginCleanup() (done func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cleanups++
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.cleanups--
+		s.lastCall = time.Now()
+	}
+}
+
+// Failures returns the containers that Paddock failed while this server's clients used them.
+func (s *Server) Failures() []Failure {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.failures)
+}
+
+func (s *Server) recordFailure(name string, err error) {
+	s.mu.Lock()
+	s.failures = append(s.failures, Failure{name, err})
+	s.mu.Unlock()
+	s.Warn("Paddock failed container " + name + ": " + err.Error())
+}
+
+// transientCodes are the faults after which the same call may succeed, once a part of Paddock is back or less busy.
+var transientCodes = []*fault.Code{
+	fault.PeerUnavailable, fault.ServerStopping, fault.StoreUnavailable, fault.HostUnreachable, fault.GuestUnreachable,
+	fault.DeadlineExceeded, fault.TooManyRequests, fault.QueueFull, fault.HostBusy,
+}
+
+func transient(err error) bool { return err != nil && slices.Contains(transientCodes, fault.Of(err)) }
+
+// retry repeats a call of the master while its errors are transient, for at most limit after the first.
+func retry[T any](ctx context.Context, limit time.Duration, call func() (T, error)) (T, error) {
+	var failedAt time.Time
+	for delays := backoff.New(25*time.Millisecond, time.Second); ; {
+		result, err := call()
+		if err == nil || !transient(err) {
+			return result, err
+		}
+		if failedAt.IsZero() {
+			failedAt = time.Now()
+		}
+		if time.Since(failedAt) >= limit || delays.Wait(ctx) != nil {
+			return result, err
+		}
+	}
+}
