@@ -35,6 +35,7 @@ type process struct {
 	child    *child // nil for a start command that failed to start
 	in       *input // nil if started without stdin
 	outputs  []output
+	order    *pipeOrder    // nil unless it runs in a container, without a terminal
 	ended    chan struct{} // closed after the process has exited and its output is relayed
 	recorder *recorder     // nil if output is not logged
 
@@ -95,6 +96,9 @@ func (g *Guest) start(l launchSpec, first *subscriber) (*process, error) {
 		p.subscribers[first] = struct{}{}
 	}
 	childFDs, err := p.openStreams(l)
+	if err == nil && l.pty == nil && g.container.Load() != nil {
+		p.order, err = newPipeOrder(p.outputs)
+	}
 	if err == nil {
 		err = chownStreams(childFDs, l.user)
 	}
@@ -228,6 +232,7 @@ func (p *process) close() {
 	if p.in != nil {
 		p.in.close()
 	}
+	p.order.close()
 	for _, o := range p.outputs {
 		_ = o.file.Close() // read ends: nothing is lost
 	}
@@ -237,11 +242,14 @@ func (p *process) close() {
 // any remaining children, because closing the pipes would kill them.
 func (g *Guest) supervise(p *process) {
 	var pumps, drains sync.WaitGroup
+	// The pumps take over what the ordered reader leaves, which is usually only the end of each pipe.
+	relayInOrder := sync.OnceFunc(func() { p.order.relay(p.broadcast) })
 	for _, o := range p.outputs {
 		ready := make(chan struct{})
 		pumps.Add(1)
 		drains.Go(func() {
 			defer o.file.Close()
+			relayInOrder()
 			open := p.pump(o)
 			pumps.Done()
 			<-ready
@@ -253,6 +261,7 @@ func (g *Guest) supervise(p *process) {
 	}
 	<-p.child.done
 	p.endedAt = time.Now()
+	p.order.setDeadline(p.endedAt.Add(outputGracePeriod))
 	for _, o := range p.outputs {
 		_ = o.file.SetReadDeadline(time.Now().Add(outputGracePeriod)) // the file may be closed
 	}
