@@ -59,12 +59,13 @@ func (w world) sandboxOf(t *testing.T, container string) client.Sandbox {
 }
 
 func TestSessions(t *testing.T) {
-	shared := newWorld(t, cluster.Options{Roles: cluster.SandboxRoles})
+	shared := newWorld(t, cluster.Options{Roles: cluster.SandboxRoles, Env: []string{"PADDOCK_TENANT_REGISTRIES=127.0.0.1:*"}})
 	for name, test := range map[string]func(*testing.T, world){
 		"a lost sandbox":    testLostSandbox,
 		"two servers":       testTwoServers,
 		"restarts":          testRestarts,
 		"a full quota":      testFullQuota,
+		"renewal":           testRenewal,
 		"the command's end": testCommandsEnd,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -178,4 +179,16 @@ func testCommandsEnd(t *testing.T, w world) {
 	if list, err := w.Master.ListSandboxes(t.Context(), client.SandboxQuery{}); err != nil || len(list) > 0 {
 		t.Errorf("sandboxes remain: %v, %v", list, err)
 	}
+}
+
+// A container outlives the server that started it, and a later server postpones its expiry.
+func testRenewal(t *testing.T, w world) {
+	if out, err := dockerrig.Wrap(t, w.Cluster, small, "docker", "run", "-d", "--name", "kept", w.image, "sleep", "1000").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	before := w.sandboxOf(t, "kept").EndAt
+	later := dockerrig.Serve(t, w.Cluster)
+	w.Eventually("a later expiry", func() bool { return w.sandboxOf(t, "kept").EndAt > before })
+	later.Must("exec", "kept", "true")
+	later.Must("rm", "--force", "kept")
 }

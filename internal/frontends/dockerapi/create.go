@@ -81,6 +81,7 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (*co
 		return nil, err
 	}
 	d := details{Nonce: rand.Text(), Created: time.Now().UTC(), ImageID: img.id(), Config: body.containerConfig, Host: body.HostConfig}
+	spec.OpenFiles = d.Host.openFiles()
 	spec.Size = containerlink.Size{Rows: d.Host.ConsoleSize[0], Columns: d.Host.ConsoleSize[1]}
 	if spec.Details, err = json.Marshal(d); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -74,6 +75,11 @@ func (c *container) serveExecCreate(w http.ResponseWriter, r request) error {
 	}
 	if len(e.Cmd) == 0 {
 		return invalid("No exec command specified")
+	}
+	for _, entry := range e.Env {
+		if slices.ContainsFunc(c.Config.Env, func(set string) bool { return strings.HasPrefix(set, entry+"=") }) && !strings.Contains(entry, "=") {
+			return refuse("removing a variable for an exec", "start the command with `env -u "+entry+"`")
+		}
 	}
 	if err := cmp.Or(checkEnv(e.Env), checkDetachKeys(r, e.DetachKeys), c.checkRunning(r.Context())); err != nil {
 		return err

@@ -18,6 +18,9 @@ const (
 	DefaultDisk   = "10Gi"
 )
 
+// minOpenFiles leaves the guest, which shares the container's limit, room for its own connections and pipes.
+const minOpenFiles = 256
+
 // logDriver is what inspections report, because docker-py reads no log of most other drivers.
 const logDriver = "json-file"
 
@@ -76,6 +79,11 @@ func (b *createBody) check() error {
 	for name, endpoint := range b.NetworkingConfig.EndpointsConfig {
 		if name != cmp.Or(h.NetworkMode, "default") || !isEmpty(endpoint) {
 			return refuseOption("NetworkingConfig")
+		}
+	}
+	for _, limit := range h.Ulimits {
+		if limit.Name != "nofile" || limit.Soft < minOpenFiles || limit.Soft > limit.Hard {
+			return refuse("that --ulimit", fmt.Sprintf("it can only set nofile, with a soft limit from %d up to the hard limit", minOpenFiles))
 		}
 	}
 	switch {
@@ -156,6 +164,14 @@ func (h *hostConfig) milliCPU() int64 {
 	return (h.NanoCpus + 999_999) / 1_000_000
 }
 
+// openFiles returns the soft and the hard limit that a container asks for, or zeros.
+func (h *hostConfig) openFiles() (limits [2]uint64) {
+	for _, limit := range h.Ulimits {
+		limits = [2]uint64{uint64(max(limit.Soft, 0)), uint64(max(limit.Hard, 0))}
+	}
+	return limits
+}
+
 // quantity formats an amount with its unit. It returns "" for 0.
 func quantity(n int64, unit string) string {
 	if n == 0 {
@@ -190,11 +206,8 @@ func (s *Server) sandboxRequest(b *createBody, img image) (r client.SandboxCreat
 	if len(h.Dns)+len(h.DnsSearch)+len(h.DnsOptions) > 0 {
 		c.DNS = &client.DNSConfig{Servers: h.Dns, Searches: h.DnsSearch, Options: h.DnsOptions}
 	}
-	for _, limit := range h.Ulimits {
-		if limit.Name != "nofile" || limit.Soft != limit.Hard || limit.Hard < 1 {
-			return r, refuse("that --ulimit", "it can only set nofile, with equal soft and hard limits")
-		}
-		c.RLimit = &client.RLimit{NoFile: uint64(limit.Hard)}
+	if hard := h.openFiles()[1]; hard != 0 {
+		c.RLimit = &client.RLimit{NoFile: hard}
 	}
 	if c.Security, err = s.security(h); c.Security != nil && img.config.fixedSecurity {
 		err = refuse("a change of privileges for a template that sets its own", "leave the option out, or use another template")

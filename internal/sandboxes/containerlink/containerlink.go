@@ -52,6 +52,8 @@ type Spec struct {
 	Terminal  bool     `json:"terminal,omitempty"`
 	OpenInput bool     `json:"open_input,omitempty"`
 	Size      Size     `json:"size,omitzero"`
+	// OpenFiles, if not zero, is the soft and the hard limit of each process. The sandbox must have that hard limit.
+	OpenFiles [2]uint64 `json:"open_files,omitzero"`
 	// Details is kept for clients. The guest does not read it.
 	Details []byte `json:"details,omitempty"`
 }

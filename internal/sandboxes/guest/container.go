@@ -89,6 +89,9 @@ func (g *Guest) createContainer(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = fileError(c.spec.Dir, os.MkdirAll(c.spec.Dir, 0o755)) //nolint:gosec // every user of the container may enter it
 	}
+	if err == nil && c.spec.OpenFiles[1] != 0 {
+		err = limitOpenFiles(syscall.Rlimit{Cur: c.spec.OpenFiles[0], Max: c.spec.OpenFiles[1]})
+	}
 	if err != nil {
 		httpError(w, err)
 		return
@@ -100,6 +103,18 @@ func (g *Guest) createContainer(w http.ResponseWriter, r *http.Request) {
 	record, _ := c.inspect(r.Context(), struct{}{}) // it never fails
 	c.mu.Unlock()
 	writeJSON(w, http.StatusOK, record)
+}
+
+// limitOpenFiles sets the guest's own limit, which every process inherits.
+func limitOpenFiles(want syscall.Rlimit) error {
+	var have syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &have); err != nil {
+		return err
+	}
+	if want.Max > have.Max {
+		return badInput("the sandbox's host allows only %d open files, not %d", have.Max, want.Max)
+	}
+	return syscall.Setrlimit(syscall.RLIMIT_NOFILE, &want)
 }
 
 // admit lets a command start, unless the sandbox has a container that does not run. Until done is called, the

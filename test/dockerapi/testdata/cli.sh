@@ -43,7 +43,7 @@ case_run() {
 	expect 127 '*executable file not found*' docker run --rm "$IMAGE" absent
 	expect 126 '*permission denied*' docker run --rm "$IMAGE" /etc/passwd
 	expect 125 '*nobody-here*' docker run --rm -u nobody-here "$IMAGE" true
-	expect 0 '/new/dir 1234' docker run --rm -w /new/dir --ulimit nofile=1234:1234 --platform "linux/$(uname -m)" "$IMAGE" sh -c 'echo $PWD $(ulimit -n)'
+	expect 0 '/new/dir 1234 2345' docker run --rm -w /new/dir --ulimit nofile=1234:2345 --platform "linux/$(uname -m)" "$IMAGE" sh -c 'echo $PWD $(ulimit -n) $(ulimit -Hn)'
 	expect 0 'A HOME HOSTNAME PATH' sh -c 'docker run --rm -e A=1 "$IMAGE" env | cut -d= -f1 | sort | xargs'
 }
 
