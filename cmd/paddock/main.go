@@ -72,8 +72,8 @@ func commandTree(a *cli.App, s serverCommands) *cobra.Command {
 	sandbox := sandboxcmd.Command(a)
 	sandbox.AddCommand(sshcmd.Commands(a)...) // they also reach runs, which sandboxcmd cannot import
 	return a.Root(
-		cli.Group{Title: "Work with sandboxes", Commands: []*cobra.Command{sandbox, sandboxcmd.SnapshotCommand(a), sandboxcmd.VolumeCommand(a), sandboxcmd.SecretCommand(a), dockercmd.Command(a)}},
-		cli.Group{Title: "Connect to a server", Commands: []*cobra.Command{connectcmd.LoginCommand(a), connectcmd.LogoutCommand(a), connectcmd.WhoAmICommand(a), connectcmd.VersionCommand(a), connectcmd.UICommand(a), connectcmd.EnvCommand(a), mcpcmd.Command(a)}},
+		cli.Group{Title: "Work with sandboxes", Commands: []*cobra.Command{sandbox, sandboxcmd.SnapshotCommand(a), sandboxcmd.VolumeCommand(a), sandboxcmd.SecretCommand(a)}},
+		cli.Group{Title: "Connect to a server", Commands: []*cobra.Command{connectcmd.LoginCommand(a), connectcmd.LogoutCommand(a), connectcmd.WhoAmICommand(a), connectcmd.VersionCommand(a), connectcmd.UICommand(a), connectcmd.EnvCommand(a), mcpcmd.Command(a), dockercmd.Command(a)}},
 		cli.Group{Title: "Run agents", Commands: []*cobra.Command{runcmd.Command(a), agentcmd.AgentCommand(a), agentcmd.ModelCommand(a), agentcmd.CredentialCommand(a), workspacecmd.Command(a)}},
 		cli.Group{Title: "Build templates and images", Commands: append(s.build, templatecmd.Command(a))},
 		cli.Group{Title: "Run Paddock", Commands: s.run},

@@ -15,18 +15,19 @@ import (
 
 // otherFlags has the flags of other programs that a page names without their program.
 var otherFlags = map[string]string{
-	"docs/guides/evaluations.md":  "--environment-build-timeout-multiplier --force-build --no-delete --no-sandbox-cleanup",
-	"docs/faults.md":              "--network",
-	"docs/guides/agents.md":       "--token",
-	"docs/guides/builds.md":       "--checksum --chmod --chown --device --exclude --from --keep-git-dir --link --network --parents --platform --security --unpack",
-	"docs/guides/container.md":    "--env --network --privileged --publish --stop-timeout --tmpfs --volume",
-	"docs/guides/desktop.md":      "--no-sandbox",
-	"docs/guides/docker.md":       "--cpus --network --privileged",
-	"docs/guides/e2b.md":          "--mount",
-	"docs/guides/repositories.md": "--filter",
-	"docs/guides/revisions.md":    "--mirror",
-	"docs/guides/tools.md":        "--headless --no-sandbox --unshare-all --unshare-net --unshare-pid --unshare-user",
-	"docs/interoperability.md":    "--containerport",
+	"docs/guides/evaluations.md":   "--environment-build-timeout-multiplier --force-build --no-delete --no-sandbox-cleanup",
+	"docs/faults.md":               "--network",
+	"docs/guides/agents.md":        "--token",
+	"docs/guides/builds.md":        "--checksum --chmod --chown --device --exclude --from --keep-git-dir --link --network --parents --platform --security --unpack",
+	"docs/guides/container.md":     "--env --network --privileged --publish --stop-timeout --tmpfs --volume",
+	"docs/guides/desktop.md":       "--no-sandbox",
+	"docs/guides/docker.md":        "--cpus --network --privileged",
+	"docs/guides/e2b.md":           "--mount",
+	"docs/guides/repositories.md":  "--filter",
+	"docs/guides/revisions.md":     "--mirror",
+	"docs/guides/tools.md":         "--headless --no-sandbox --unshare-all --unshare-net --unshare-pid --unshare-user",
+	"docs/reference/docker-api.md": "--cpu-period --cpu-quota --cpus --dns-option --dns-search --entrypoint --expose --init --network --platform --security-opt --stop-signal --stop-timeout --ulimit --cap-add --cap-drop --dns --force --label --name --read-only --rm --shm-size",
+	"docs/interoperability.md":     "--containerport",
 }
 
 // alsoPrograms are the commands that share their name with a program, whose short flags the manual uses.
@@ -134,7 +135,7 @@ func (p *manualPage) command(words []string, prose bool) {
 			p.invocation([]*cobra.Command{p.root}, words[i+1:])
 		}
 	}
-	if ours || !prose || len(words) == 0 {
+	if ours || !prose || len(words) == 0 || words[0] == "docker" { // Without "paddock", that word is Docker's own CLI.
 		return
 	}
 	var commands []*cobra.Command

@@ -92,28 +92,28 @@ case_terminal() {
 
 case_lifecycle() {
 	local name=Sweb.eval_a-1 id
-	id=$(docker create --name $name -l job=7 "$IMAGE" sh -c 'trap "echo bye >&2; exit 9" TERM; echo run >>/runs; echo "hi $(wc -l </runs)"; sleep 1000 & wait')
+	id=$(docker create --name "$name" -l job=7 "$IMAGE" sh -c 'trap "echo bye >&2; exit 9" TERM; echo run >>/runs; echo "hi $(wc -l </runs)"; sleep 1000 & wait')
 	expect 0 'created 0' state "${id:0:5}"
-	expect 1 "*Conflict*$id*" docker create --name $name "$IMAGE"
-	expect 1 '*is not running*' docker exec $name true
+	expect 1 "*Conflict*$id*" docker create --name "$name" "$IMAGE"
+	expect 1 '*is not running*' docker exec "$name" true
 	expect 0 '' docker ps -q -f label=job=7
-	expect 0 $name docker start $name
-	eventually logged $name 'hi 1'
+	expect 0 "$name" docker start "$name"
+	eventually logged "$name" 'hi 1'
 	expect 0 "$name running" docker ps --format '{{.Names}} {{.State}}' -f label=job=7
-	expect 1 '*container is running*' docker rm $name
-	expect 0 $name docker stop $name
-	expect 0 9 docker wait $name
-	expect 1 '*is not running*' docker kill $name
-	expect 0 'bye' docker logs --tail 1 $name
-	expect 0 '' docker cp -q $name:/runs runs
-	expect 0 $name docker start $name
-	eventually logged $name 'hi 2'
+	expect 1 '*container is running*' docker rm "$name"
+	expect 0 "$name" docker stop "$name"
+	expect 0 9 docker wait "$name"
+	expect 1 '*is not running*' docker kill "$name"
+	expect 0 'bye' docker logs --tail 1 "$name"
+	expect 0 '' docker cp -q "$name:/runs" runs
+	expect 0 "$name" docker start "$name"
+	eventually logged "$name" 'hi 2'
 	expect 0 '20??-*Z hi 1?20??-*Z hi 2' sh -c "docker logs -t $name 2>/dev/null"
-	expect 0 $name docker kill $name
-	expect 0 'exited 137' state $name
-	expect 0 $name docker rm $name
-	expect 1 '*No such container*' docker rm $name
-	expect 1 '*No such object*' docker inspect $name
+	expect 0 "$name" docker kill "$name"
+	expect 0 'exited 137' state "$name"
+	expect 0 "$name" docker rm "$name"
+	expect 1 '*No such container*' docker rm "$name"
+	expect 1 '*No such object*' docker inspect "$name"
 }
 
 case_stop() {

@@ -7,7 +7,7 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-import docker  # type: ignore[import-untyped]
+import docker
 
 IMAGE = os.environ["IMAGE"]
 client = docker.from_env(timeout=120)
