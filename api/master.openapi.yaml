@@ -6108,6 +6108,20 @@ components:
         - url
         - token
         - expires_at
+    Downloads:
+      description: "Says how a sandbox uses a recording. It allows no traffic: the network policy decides which domains the sandbox may ask for, and the recording only changes where the responses come from."
+      type: object
+      properties:
+        task:
+          description: Names the sandbox's part of the recording, which is all that it can get. It has the form of a volume's name.
+          type: string
+        live:
+          description: Lists the domains that are reached as usual and never stored, such as a model's. A domain with an injection rule is always live.
+          type: array
+          items:
+            type: string
+      required:
+        - task
     DriverCapabilities:
       description: What a driver can do on one host, as far as that affects placement.
       type: object
@@ -6126,6 +6140,9 @@ components:
           type: boolean
         idle_pause:
           description: It supports idle pauses.
+          type: boolean
+        downloads:
+          description: The host can record and replay its sandboxes' downloads.
           type: boolean
     DropCount:
       description: The number of hosts that one filter rejected.
@@ -6241,6 +6258,12 @@ components:
           type: string
         last_at:
           description: Time of the latest event.
+          type: string
+        download:
+          description: "`missed` or `failed` if the sandbox records or replays its downloads, and this one did not work."
+          type: string
+        url:
+          description: Of such a download, without its query; empty if it is not known.
           type: string
       required:
         - name
@@ -8791,7 +8814,7 @@ components:
           description: The volume's name.
           type: string
         path:
-          description: Absolute path in the sandbox.
+          description: Absolute path in the sandbox; empty with `downloads`.
           type: string
         read_only:
           description: Mounts a stored version, which never changes. Any number of sandboxes can do so, on any host, and none of them holds the volume.
@@ -8799,6 +8822,9 @@ components:
         version:
           description: Selects the version of a read-only mount; empty means the latest state. In a response it is the version that the sandbox sees.
           type: string
+        downloads:
+          description: Makes the volume a recording of the sandbox's downloads, which the sandbox itself cannot see. A writable mount records, and a read-only mount replays. A sandbox has at most one recording.
+          $ref: "#/components/schemas/Downloads"
       required:
         - name
         - path

@@ -3091,6 +3091,12 @@ components:
         last_at:
           description: Time of the latest event.
           type: string
+        download:
+          description: "`missed` or `failed` if the sandbox records or replays its downloads, and this one did not work."
+          type: string
+        url:
+          description: Of such a download, without its query; empty if it is not known.
+          type: string
       required:
         - name
         - port

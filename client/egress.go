@@ -24,6 +24,12 @@ const (
 	EgressFailed  = "failed"
 )
 
+// Values of [EgressEntry.Download].
+const (
+	DownloadMissed = "missed" // the recording lacks the response, or cannot have it
+	DownloadFailed = "failed" // the recording is damaged or full, or the log may be incomplete
+)
+
 // EgressEntry sums up a sandbox's traffic to one destination with one verdict.
 type EgressEntry struct {
 	Name     string `json:"name"`             // a domain or an address, chosen by the sandbox
@@ -39,6 +45,9 @@ type EgressEntry struct {
 	Secrets       []string `json:"secrets,omitempty"` // names of the secrets that were injected
 	FirstAt       string   `json:"first_at"`          // time of the first event
 	LastAt        string   `json:"last_at"`           // time of the latest event
+	// Download is DownloadMissed or DownloadFailed if the sandbox records or replays its downloads, and this one did not work.
+	Download string `json:"download,omitempty"`
+	URL      string `json:"url,omitempty"` // of such a download, without its query; empty if it is not known
 }
 
 // EgressLog is the record of a sandbox's outbound traffic.

@@ -35,13 +35,26 @@ type NamedVolume struct {
 // empty, owned by root with mode 1777.
 type NamedVolumeMount struct {
 	Name string `json:"name" api:"required"` // the volume's name
-	Path string `json:"path" api:"required"` // absolute path in the sandbox
+	Path string `json:"path" api:"required"` // absolute path in the sandbox; empty with Downloads
 	// ReadOnly mounts a stored version, which never changes. Any number of sandboxes
 	// can do so, on any host, and none of them holds the volume.
 	ReadOnly bool `json:"read_only,omitempty"`
 	// Version selects the version of a read-only mount; empty means the latest state.
 	// In a response it is the version that the sandbox sees.
 	Version string `json:"version,omitempty"`
+	// Downloads makes the volume a recording of the sandbox's downloads, which the sandbox itself cannot see.
+	// A writable mount records, and a read-only mount replays. A sandbox has at most one recording.
+	Downloads *Downloads `json:"downloads,omitempty"`
+}
+
+// Downloads says how a sandbox uses a recording. It allows no traffic: the network policy decides which domains the
+// sandbox may ask for, and the recording only changes where the responses come from.
+type Downloads struct {
+	// Task names the sandbox's part of the recording, which is all that it can get. It has the form of a volume's name.
+	Task string `json:"task" api:"required"`
+	// Live lists the domains that are reached as usual and never stored, such as a model's. A domain with an injection
+	// rule is always live.
+	Live []string `json:"live,omitempty" max:"256"`
 }
 
 // markReadOnly appends ":ro" to the names of read-only mounts. A master of 0.3.0

@@ -18,6 +18,7 @@
 #   harnesses: run, with the Python packages and the image of test/harnesses
 #   docker-clients: run and docker, with Docker's Python library; docker-harnesses: also the packages and images of test/dockerharnesses
 #   everyday: run, with the image of test/everyday
+#   downloads: run, with the package managers of test/downloads
 #   linux: run, with runc and the image of test/linux
 #   desktop: ui, with the desktop starter's packages and E2B's desktop SDKs
 #   forge: run, with Gitea and Squid; llama: llama.cpp and a small model
@@ -27,7 +28,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|linux|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|docker-clients|docker-harnesses|arm64|deploy'
+levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|downloads|linux|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|docker-clients|docker-harnesses|arm64|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 case $level in
@@ -109,6 +110,13 @@ everyday)
 	provide_node22
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "image with everyday tools" "$ROOT/scripts/everyday-image.sh"
+	exit
+	;;
+downloads)
+	"$0" run
+	from_conda package-managers python=3.13 pip uv nodejs=22.22.3 rust
+	quiet "Go modules" go -C "$ROOT" mod download
+	quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh"
 	exit
 	;;
 linux)
@@ -213,6 +221,7 @@ fi
 [ "$level" != bench ] || provide_browser # for bench/console
 [ "$level" != bench ] || provide_squid # for bench/egress
 [ "$level" != bench ] || provide_mitmproxy # for bench/egress
+[ "$level" != bench ] || quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh" # for bench/egress
 [ "$level" != bench ] || provide_desktop # for bench/e2b
 [ "$level" != bench ] || "$0" docker-clients # for bench/docker
 [ "$level" != bench ] || provide_docker_harnesses swe-bench # for bench/docker
@@ -228,7 +237,7 @@ fi
 [ "$level" = run ] || modules test/control control
 [ "$level" = run ] || modules test/mcp mcp
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
-[ "$level" != test ] || quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
+[[ $level != test && $level != bench ]] || quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
 [ "$level" != test ] || quiet "known agents" "$ROOT/scripts/agents.sh"
 if [ "$level" = check ]; then
 	provide_python_checks

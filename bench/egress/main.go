@@ -25,6 +25,7 @@ func run(ctx context.Context) error {
 	var o options
 	flags := flag.NewFlagSet("egress", flag.ExitOnError) // the default set gets the flags of package testing
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
+	onlyReplay := flags.Bool("replay", false, "measure only the replay of downloads")
 	flags.IntVar(&o.rounds, "n", 5, "rounds of each comparison")
 	flags.DurationVar(&o.duration, "duration", 2*time.Second, "of each side in a round")
 	flags.IntVar(&o.open, "open", 1000, "connections for the memory figure")
@@ -39,7 +40,11 @@ func run(ctx context.Context) error {
 	var figures []bench.Figure
 	err := cluster.Standalone(ctx, func(tb cluster.TB) {
 		s := newSetup(tb, o)
-		for _, measure := range []func() []bench.Figure{s.passthrough, s.injection, s.memory, s.create, s.upstream} {
+		measures := []func() []bench.Figure{s.replay, s.trial}
+		if !*onlyReplay {
+			measures = append(measures, s.passthrough, s.injection, s.memory, s.create, s.upstream)
+		}
+		for _, measure := range measures {
 			figures = append(figures, measure()...)
 		}
 	})

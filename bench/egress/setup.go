@@ -41,7 +41,10 @@ type setup struct {
 
 func newSetup(tb cluster.TB, o options) *setup {
 	s := &setup{options: o, tb: tb, internet: rig.NewInternet(tb)}
-	s.internet.Serve(http.HandlerFunc(serve))
+	servers := http.NewServeMux()
+	servers.HandleFunc("/", serve)
+	servers.Handle("packages."+rig.Domain+"/", distant(s.internet.Packages()))
+	s.internet.Serve(servers)
 	s.Cluster = cluster.Start(tb, cluster.Options{Defaults: true, Env: s.internet.Env})
 	load, err := os.ReadFile(runtimetest.Build(tb, "test/egress/load"))
 	s.Check(err)

@@ -28,6 +28,7 @@ var otherFlags = map[string]string{
 	"docs/guides/tools.md":         "--headless --no-sandbox --unshare-all --unshare-net --unshare-pid --unshare-user",
 	"docs/reference/docker-api.md": "--cpu-period --cpu-quota --cpus --dns-option --dns-search --entrypoint --expose --init --network --platform --security-opt --stop-signal --stop-timeout --ulimit --cap-add --cap-drop --dns --force --label --name --read-only --rm --shm-size",
 	"docs/interoperability.md":     "--containerport",
+	"docs/reference/recordings.md": "--ek",
 }
 
 // alsoPrograms are the commands that share their name with a program, whose short flags the manual uses.

@@ -54,6 +54,7 @@ var operations = []operation{
 
 	{"mount a volume", 3, func(w *world) { w.create(withVolume) }},
 	{"mount a volume read-only", 2, (*world).mountReadOnly},
+	{"replay a recording", 2, (*world).replay},
 	{"persist a volume", 1, (*world).persistVolume},
 	{"delete a volume", 1, func(w *world) { w.deleteVolume(w.pickVolume()) }},
 

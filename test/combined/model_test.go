@@ -27,6 +27,7 @@ type tenant struct {
 
 // settings are what the API shows of a sandbox's options.
 type settings struct {
+	replayedTask         string
 	units, diskBytes     int64
 	timeout, idlePauseMS int64
 	onTimeout            string
@@ -40,6 +41,7 @@ func settingsOf(s client.Sandbox) settings {
 		units: s.MemBytes / unitBytes, diskBytes: s.DiskBytes, timeout: s.Timeout, idlePauseMS: s.IdlePauseMS,
 		onTimeout: cmp.Or(s.OnTimeout, client.OnTimeoutKill), autoResume: s.AutoResume, extraPort: slices.Contains(s.Ports, extraPort),
 		privateNetwork: s.Network != nil && slices.Contains(s.Network.AllowOut, privateNetwork),
+		replayedTask:   replayedTask(s.NamedVolumes),
 	}
 }
 

@@ -77,6 +77,24 @@ func (w *world) mountReadOnly() {
 	}})
 }
 
+// replay gives a sandbox a recording. test/egress checks its downloads, which need a network.
+func (w *world) replay() {
+	v, task := w.filledVolume(), w.unique("task")
+	mount := client.NamedVolumeMount{Name: v.name, ReadOnly: true, Downloads: &client.Downloads{Task: task, Live: []string{"example.test"}}}
+	w.create(option{apply: func(_ *world, d *draft) {
+		d.request.NamedVolumes, d.reads, d.replayedTask = []client.NamedVolumeMount{mount}, v, task
+	}})
+}
+
+func replayedTask(mounts []client.NamedVolumeMount) string {
+	for _, m := range mounts {
+		if m.Downloads != nil {
+			return m.Downloads.Task
+		}
+	}
+	return ""
+}
+
 func (w *world) deleteVolume(v *volume) {
 	remove := func() error { return v.tenant.DeleteVolume(w.ctx, v.name) }
 	sandboxes := filter(w.sandboxes, func(s *sandbox) bool { return s.volume == v || s.reads == v })

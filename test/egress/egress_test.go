@@ -25,6 +25,7 @@ func TestEgress(t *testing.T) {
 	w.run("rules added later", checkUpdates)
 	w.run("read-only root", checkReadOnlyRoot)
 	w.run("cut connections", checkCutConnections)
+	w.run("downloads", checkDownloads)
 	w.run("crashes", checkCrashes)
 	w.run("upgraded installation", func(w world) { // last: it changes the settings
 		tier.Long(w.t) // needs a build of 0.1.0

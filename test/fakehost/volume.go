@@ -72,12 +72,12 @@ func (h *Host) attachVolumes(s *Sandbox) error {
 // resolve returns the file system that has a path of a sandbox, and the path in it.
 func (h *Host) resolve(s *Sandbox, path string) (files, string) {
 	for _, m := range s.Spec.GetVolumes() {
-		if rest, ok := strings.CutPrefix(path, m.GetTarget()+"/"); ok {
+		if rest, ok := strings.CutPrefix(path, m.GetTarget()+"/"); ok && m.GetTarget() != "" {
 			return h.Volumes[m.GetVolumeId()].Files, rest
 		}
 	}
 	for _, m := range s.Spec.GetReadOnlyVolumes() {
-		if rest, ok := strings.CutPrefix(path, m.GetTarget()+"/"); ok {
+		if rest, ok := strings.CutPrefix(path, m.GetTarget()+"/"); ok && m.GetTarget() != "" {
 			return h.versions[m.GetVersion()], rest
 		}
 	}

@@ -93,15 +93,19 @@ func (s server) readTrials(t *testing.T, dir string, tasks map[string]task) map[
 		if err != nil || len(trials) != 1 {
 			t.Fatalf("%s has the trials %v (%v)", name, trials, err)
 		}
-		read := func(file string) []byte {
-			text, _ := os.ReadFile(filepath.Join(trials[0], file)) // a failed trial lacks some
-			return text
-		}
-		result := trial{output: string(read("agent/oracle.txt")) + string(read("verifier/test-stdout.txt"))}
-		s.For(t).Check(json.Unmarshal(read("result.json"), &result))
-		results[name] = result
+		results[name] = s.readTrial(t, trials[0])
 	}
 	return results
+}
+
+func (s server) readTrial(t *testing.T, dir string) trial {
+	read := func(file string) []byte {
+		text, _ := os.ReadFile(filepath.Join(dir, file)) // a failed trial lacks some
+		return text
+	}
+	result := trial{output: string(read("agent/oracle.txt")) + string(read("verifier/test-stdout.txt"))}
+	s.For(t).Check(json.Unmarshal(read("result.json"), &result))
+	return result
 }
 
 func (r trial) expect(t *testing.T, name string, want float64) {

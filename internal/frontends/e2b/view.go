@@ -75,7 +75,9 @@ func listedOf(s *client.Sandbox, alias string) listedSandbox {
 		Metadata: s.Labels, State: stateOf(s),
 	}
 	for _, m := range s.NamedVolumes {
-		out.VolumeMounts = append(out.VolumeMounts, volumeMount{Name: m.Name, Path: m.Path, ReadOnly: m.ReadOnly})
+		if m.Downloads == nil {
+			out.VolumeMounts = append(out.VolumeMounts, volumeMount{Name: m.Name, Path: m.Path, ReadOnly: m.ReadOnly})
+		}
 	}
 	if out.Alias = alias; out.EndAt == "" {
 		out.EndAt = never

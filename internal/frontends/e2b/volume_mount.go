@@ -143,7 +143,7 @@ func (c *content) tryMount() error {
 		return errBusy
 	}
 	for _, m := range holder.NamedVolumes {
-		if m.Name == v.Name {
+		if m.Name == v.Name && m.Downloads == nil { // A sandbox cannot see its recording.
 			c.sandboxID, c.root = holder.SandboxID, path.Clean(m.Path)
 			c.unmount() // requests can share this sandbox
 			return nil

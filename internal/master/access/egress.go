@@ -27,6 +27,7 @@ func (svc *Service) serveEgress(r *http.Request) (resp client.EgressLogResponse,
 		entry := client.EgressEntry{
 			Name: e.GetName(), Port: e.GetPort(), Protocol: e.GetProtocol(), Verdict: e.GetVerdict(), Reason: e.GetReason(),
 			Count: e.GetConnections(), SentBytes: e.GetSentBytes(), ReceivedBytes: e.GetReceivedBytes(), Secrets: e.GetSecrets(),
+			Download: e.GetDownload(), URL: e.GetUrl(),
 			FirstAt: httpapi.Timestamp(e.GetFirstAt().AsTime()), LastAt: httpapi.Timestamp(e.GetLastAt().AsTime()),
 		}
 		if netpolicy.IsDestination(e.GetAllowOut()) { // Users paste it into a shell.

@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/paddock-dev/paddock/client"
@@ -23,11 +24,11 @@ func (svc *Service) prepare(ctx context.Context, r *client.SandboxCreateRequest)
 
 // requestWithSecrets returns the call that creates the sandbox on f.
 func (svc *Service) requestWithSecrets(ctx context.Context, p *plan, f host.Record) (req *hostpb.CreateSandboxRequest, err error) {
-	if err := egress.CheckHost(f, p.spec.Egress); err != nil {
+	if err := cmp.Or(egress.CheckHost(f, p.spec.Egress), p.checkDownloadsOn(f)); err != nil {
 		return nil, err
 	}
 	req = p.hostRequest()
-	if req.HostGuest, err = svc.DB.UsesHostGuest(ctx, p.template); err == nil && len(p.spec.Egress.GetInject()) > 0 {
+	if req.HostGuest, err = svc.DB.UsesHostGuest(ctx, p.template); err == nil && (len(p.spec.Egress.GetInject()) > 0 || p.spec.Downloads != nil) {
 		req.Secrets, err = svc.Egress.SecretsFor(ctx, p.row)
 	}
 	return req, err

@@ -32,6 +32,7 @@ import (
 // plan is the create of one sandbox: its sources, its specification and its placement.
 type plan struct {
 	owner    string // the tenant of the sandbox
+	caller   auth.Principal
 	req      client.SandboxCreateRequest
 	template template.Definition
 	artifact template.Artifact
@@ -75,7 +76,7 @@ type plan struct {
 func (svc *Service) newPlan(ctx context.Context, req client.SandboxCreateRequest, rules *placement.Rules) *plan {
 	owner := auth.PrincipalOf(ctx).Tenant
 	return &plan{
-		owner: owner, req: withImageTemplate(ctx, req), rules: rules, secrets: svc.Egress,
+		owner: owner, caller: auth.PrincipalOf(ctx), req: withImageTemplate(ctx, req), rules: rules, secrets: svc.Egress,
 		checkNames: svc.Egress.CheckNames, openGuest: svc.GuestsOpen && owner == tenant.OperatorOwner,
 	}
 }
@@ -144,7 +145,7 @@ func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
 	if err := p.secrets.Check(ctx, tx, p.owner, netpolicy.Injections(p.spec.Network)); err != nil {
 		return err
 	}
-	if err := cmp.Or(p.checkIdlePause(ctx, tx), grants.CheckForms(ctx, tx, p.spec.Network)); err != nil {
+	if err := cmp.Or(p.checkIdlePause(ctx, tx), p.checkDownloads(ctx, tx), grants.CheckForms(ctx, tx, p.spec.Network)); err != nil {
 		return err
 	}
 	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.spec.Egress)

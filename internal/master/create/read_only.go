@@ -3,7 +3,6 @@ package create
 import (
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -74,6 +74,7 @@ func (p *plan) resolveVersions(ctx context.Context, tx *store.Tx, known map[clie
 		if p.from.ID != "" && p.from.Tenant != p.owner {
 			return fault.New(fault.Unsupported, "snapshot %s mounts volume %s, which only its own tenant can mount", p.from.ID, m.Name)
 		}
+		m.Downloads = nil // The members of a batch may have different pointers.
 		v, ok := known[m]
 		if !ok {
 			if v, err = volumes.Resolve(ctx, tx, p.owner, m); err != nil {
@@ -84,7 +85,7 @@ func (p *plan) resolveVersions(ctx context.Context, tx *store.Tx, known map[clie
 			known[m] = v
 		}
 		p.req.NamedVolumes[i].Version = v.Name
-		p.readOnly = append(p.readOnly, readOnlyMount{v, path.Clean(m.Path)})
+		p.readOnly = append(p.readOnly, readOnlyMount{v, sandbox.VolumeTarget(m.Path)})
 	}
 	return nil
 }

@@ -29,11 +29,11 @@ func rulesOf(s sandbox.Sandbox) []client.InjectRule {
 	return netpolicy.Injections(n.Config)
 }
 
-// SecretsFor returns what the host of s needs for its injection rules, or nil if it has none. A rule
+// SecretsFor returns what the host of s needs for its injection rules and its recording, or nil if it has neither. A rule
 // whose secret was deleted, or is now bound elsewhere, gets no value. Do not call it in a transaction.
 func (svc *Service) SecretsFor(ctx context.Context, s sandbox.Sandbox) (*hostpb.EgressSecrets, error) {
 	rules := rulesOf(s)
-	if len(rules) == 0 {
+	if len(rules) == 0 && !s.Options.HasRecording() {
 		return nil, nil
 	}
 	keys, err := svc.tenantKeys(ctx, s.Tenant)

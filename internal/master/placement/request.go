@@ -38,6 +38,7 @@ func (r *Rules) Request(
 		Pause:        create.OnTimeout == client.OnTimeoutPause,
 		IdlePause:    create.IdlePauseMS > 0,
 		ReadOnly:     slices.ContainsFunc(create.NamedVolumes, func(m client.NamedVolumeMount) bool { return m.ReadOnly }),
+		Downloads:    resolved.Downloads != nil,
 		Breakers:     r.Breakers,
 		Breakdown:    true,
 	}

@@ -40,6 +40,8 @@ type Resolved struct {
 	Ports    []int32
 	Resolver *hostpb.Resolver
 
+	Downloads *hostpb.Downloads // nil unless one of its volumes is a recording
+
 	Labels      map[string]string
 	Annotations map[string]string
 
@@ -75,6 +77,7 @@ func Resolve(image template.ImageConfig, t StoredTemplate, req client.SandboxCre
 	if err := checkNamedVolumes(req.NamedVolumes, r.Mounts); err != nil {
 		return r, err
 	}
+	r.Downloads = downloadsOf(req.NamedVolumes)
 	if r.Ports, err = MergePorts(t, r.Annotations, req.Ports); err != nil {
 		return r, err
 	}
@@ -98,7 +101,8 @@ func (r *Resolved) HostRequest() *hostpb.CreateSandboxRequest {
 		Command:   r.Command, Envs: r.Envs, WorkingDir: r.WorkingDir, User: r.User,
 		PreferredUser: r.PreferredUser, Probe: probeProto(r.Probe),
 		Privileges: r.Privileges, Mounts: r.Mounts, Egress: r.Egress, ExposedPorts: r.Ports, Resolver: r.Resolver,
-		Metadata: r.Labels, CheckpointTerms: r.CheckpointTerms, PreloadKey: r.PreloadKey,
+		Downloads: r.Downloads,
+		Metadata:  r.Labels, CheckpointTerms: r.CheckpointTerms, PreloadKey: r.PreloadKey,
 	}
 }
 

@@ -1,12 +1,12 @@
 package spec
 
 import (
-	"path"
 	"slices"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -27,7 +27,13 @@ func checkNamedVolumes(list []client.NamedVolumeMount, hostMounts []*hostpb.Host
 		if slices.ContainsFunc(list[:i], func(o client.NamedVolumeMount) bool { return o.Name == m.Name }) {
 			return fault.New(fault.InvalidInput, "named_volumes lists volume %s twice", m.Name)
 		}
-		at := path.Clean(m.Path)
+		if m.Downloads != nil {
+			if err := checkRecording(m, list[:i]); err != nil {
+				return err
+			}
+			continue
+		}
+		at := sandbox.VolumeTarget(m.Path)
 		if err := sandbox.CheckVolumePath(at, taken); err != nil {
 			return err
 		}
@@ -36,10 +42,33 @@ func checkNamedVolumes(list []client.NamedVolumeMount, hostMounts []*hostpb.Host
 	return nil
 }
 
+func checkRecording(m client.NamedVolumeMount, earlier []client.NamedVolumeMount) error {
+	if m.Path != "" {
+		return fault.New(fault.InvalidInput, "volume %s: a recording cannot have a path, because its sandbox must not see it", m.Name)
+	}
+	if downloadsOf(earlier) != nil {
+		return fault.New(fault.InvalidInput, "volume %s: a sandbox can have only one recording", m.Name)
+	}
+	_, err := netpolicy.ParseDownloads(m.Downloads.Task, m.Downloads.Live)
+	return err
+}
+
+// downloadsOf returns how the sandbox uses the recording among its volumes, or nil if it has none.
+func downloadsOf(list []client.NamedVolumeMount) *hostpb.Downloads {
+	for _, m := range list {
+		if d := m.Downloads; d != nil {
+			return &hostpb.Downloads{Task: d.Task, Live: d.Live}
+		}
+	}
+	return nil
+}
+
 // NamedVolumes returns the volumes that a sandbox was created with, in the form of the API.
 func NamedVolumes(s sandbox.Sandbox) (list []client.NamedVolumeMount) {
 	for _, m := range s.Options.Volumes {
-		list = append(list, client.NamedVolumeMount(m))
+		list = append(list, client.NamedVolumeMount{
+			Name: m.Name, Path: m.Path, ReadOnly: m.ReadOnly, Version: m.Version, Downloads: (*client.Downloads)(m.Downloads),
+		})
 	}
 	return list
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"path"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -102,7 +101,7 @@ func (ms Mounts) Place(ctx context.Context, tx *store.Tx, at host.ID) (list []*h
 			return nil, cmp.Or(err, fault.New(fault.NoHost, "volume %s is on host %s, not on %s", v.Name, v.HostID, at))
 		}
 		list = append(list, &hostpb.VolumeMount{
-			VolumeId: string(v.ID), Target: path.Clean(m.Path), SizeBytes: v.Bytes,
+			VolumeId: string(v.ID), Target: sandbox.VolumeTarget(m.Path), SizeBytes: v.Bytes,
 			Create: !v.Placed(), MinVersion: int64(c.HostGeneration),
 		})
 	}

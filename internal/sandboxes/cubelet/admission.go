@@ -107,7 +107,7 @@ func sameRequest(a, b journal.Entry) bool {
 		a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
 		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) &&
 		a.Driver == b.Driver && a.Shm == b.Shm && a.IdlePause == b.IdlePause &&
-		slices.Equal(a.Volumes, b.Volumes) && slices.Equal(a.ReadOnlyVolumes, b.ReadOnlyVolumes)
+		slices.Equal(a.Volumes, b.Volumes) && slices.Equal(a.ReadOnlyVolumes, b.ReadOnlyVolumes) && reflect.DeepEqual(a.Downloads, b.Downloads)
 }
 
 // admitNextLocked admits the next generation of s, which has saved state, and returns its new

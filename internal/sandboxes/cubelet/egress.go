@@ -47,16 +47,20 @@ func (c *Cubelet) openEgress(subnet netip.Prefix, ports []uint16, plane []netip.
 	return err
 }
 
-// attach gives the egress proxy and the egress log the policy of e.
+// attach gives the egress proxy and the egress log the policy of e, whose volumes are mounted.
 func (env *environment) attach(ctx context.Context, e journal.Entry) error {
+	return env.attachWith(ctx, e, env.recordingOf(e))
+}
+
+func (env *environment) attachWith(ctx context.Context, e journal.Entry, recording egressproxy.Recording) error {
 	return env.egress.Attach(ctx, egress.Sandbox{
-		Network: e.Network, Dir: env.journal.Path(e.BoxID()), Policy: env.egressPolicies(e)[e.Network], Secrets: e.Secrets,
+		Network: e.Network, Dir: env.journal.Path(e.BoxID()), Policy: env.egressPolicies(e)[e.Network], Secrets: e.Secrets, Recording: recording,
 	})
 }
 
 // permit opens the network of a sandbox that is starting.
 func (env *environment) permit(ctx context.Context, e journal.Entry) error {
-	if err := env.attach(ctx, e); err != nil {
+	if err := env.attachWith(ctx, e, egressproxy.Recording{}); err != nil {
 		return err
 	}
 	return env.nets.Permit(ctx, env.egressPolicies(e))
@@ -116,6 +120,8 @@ func (s *Runner) installCA(ctx context.Context, ca []byte, fresh bool) error {
 	for _, m := range s.spec.ReadOnlyVolumes {
 		box.Mounts = append(box.Mounts, m.Target)
 	}
+	box.Mounts = slices.DeleteFunc(box.Mounts, func(target string) bool { return target == "" }) // A recording has no target.
+	box.OldIndexes = s.spec.Downloads != nil
 	envs, err := box.Install(ctx, ca)
 	if err == nil {
 		err = s.guest.Init(ctx, guestclient.Settings{EnvVars: envs})
@@ -133,7 +139,7 @@ func (s *Runner) installCA(ctx context.Context, ca []byte, fresh bool) error {
 // a user from the files of a paused sandbox.
 func (s *Runner) trustAtStart(ctx context.Context) error {
 	ca := s.authorities(s.status.Egress)
-	if !s.status.Injects() && (s.env.companyCA == nil || len(ca) == 0) {
+	if !s.entry().NeedsCA() && (s.env.companyCA == nil || len(ca) == 0) {
 		return nil
 	}
 	if err := s.timed(ctx, "trust", func() error { return s.installCA(ctx, ca, s.source == nil) }); err != nil {

@@ -39,7 +39,9 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	}
 	can := map[string]host.DriverCapabilities{}
 	for _, name := range l.Drivers {
-		can[name] = c.capabilities(name).DriverCapabilities
+		driver := c.capabilities(name).DriverCapabilities
+		driver.Downloads = driver.ReadOnlyVolumes // The host mounts a recording itself, but admits it like any volume.
+		can[name] = driver
 	}
 	c.ledger.Lock()
 	defer c.ledger.Unlock()

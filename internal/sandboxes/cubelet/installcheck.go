@@ -84,7 +84,7 @@ func (in *install) parseSandbox() error {
 	if err := hostpolicy.CheckReadOnlyVolumes(e.ReadOnlyVolumes, e.HostMounts, e.Volumes); err != nil {
 		return err
 	}
-	return cmp.Or(in.checkSpec(e.Spec), in.c.checkDriver(e),
+	return cmp.Or(in.checkSpec(e.Spec), in.c.checkDriver(e), hostpolicy.CheckDownloads(e.Downloads, e.Volumes, e.ReadOnlyVolumes),
 		hostpolicy.Recheck(in.c.cfg.Cubelet, e.Driver, e.Privileges, e.HostMounts, e.Volumes))
 }
 

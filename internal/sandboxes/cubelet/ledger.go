@@ -210,7 +210,7 @@ func (l *ledger) inUse() (ids map[string]bool, nets []network.Network) {
 func (l *ledger) secretVersionsLocked() map[string]int64 {
 	versions := map[string]int64{}
 	for _, s := range l.sandboxes {
-		if s.state == running && s.status.Injects() {
+		if s.state == running && s.entry().NeedsCA() {
 			versions[s.id] = s.spec.Secrets.Current().GetVersion()
 		}
 	}

@@ -146,6 +146,9 @@ func (s *Runner) adopt(ctx context.Context) bool {
 		s.env.log.ErrorContext(ctx, "a sandbox has no HTTP and HTTPS until a retry connects it to the egress proxy",
 			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
+	if e.Downloads != nil {
+		s.env.egress.NoteInterruption(e.Network)
+	}
 	if err := s.thaw(ctx); err != nil {
 		s.env.log.ErrorContext(ctx, "killed a sandbox that an interrupted save left frozen",
 			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))

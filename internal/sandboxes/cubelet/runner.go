@@ -161,7 +161,7 @@ func (env *environment) rootFiles(e journal.Entry) []runtime.File {
 		{Path: "etc", Mode: 0o755, Dir: true},
 		{Path: "etc/hostname", Mode: 0o644, Data: []byte(e.Hostname + "\n")},
 		{Path: "etc/hosts", Mode: 0o644, Data: []byte(hosts)},
-		{Path: "etc/resolv.conf", Mode: 0o644, Data: []byte(env.hostNet.ResolvConf(e.Egress, e.Resolver))},
+		{Path: "etc/resolv.conf", Mode: 0o644, Data: []byte(env.hostNet.ResolvConf(e.Policy(), e.Resolver))},
 		{Path: "tmp", Mode: 0o1777, Dir: true},
 	}
 }

@@ -83,7 +83,7 @@ func (s *Runner) configureWarm(ctx context.Context, kernel runtime.Process) erro
 	}
 	settings := guestSettings(s.entry())
 	settings.Hostname = s.spec.Hostname
-	settings.Resolver = s.env.hostNet.ResolvConf(s.status.Egress, s.spec.Resolver)
+	settings.Resolver = s.env.hostNet.ResolvConf(s.entry().Policy(), s.spec.Resolver)
 	if err := s.timed(ctx, "init", func() error {
 		return s.whileAlive(ctx, func(ctx context.Context) error { return s.guest.Init(ctx, settings) })
 	}); err != nil {

@@ -117,6 +117,9 @@ func (s *Runner) startRuntime(ctx context.Context) error {
 	if err := s.attachVolumes(ctx); err != nil {
 		return err
 	}
+	if err := s.shareRecording(ctx); err != nil {
+		return err
+	}
 	guest, err := s.supplyGuest()
 	if err != nil {
 		return err
@@ -242,7 +245,7 @@ func (s *Runner) initGuest(ctx context.Context) error {
 		settings.Resumed = s.source.Paused && !s.source.RolledBack
 		settings.NewGeneration = s.entry().GenerationID()
 		settings.Hostname = s.spec.Hostname
-		settings.Resolver = s.env.hostNet.ResolvConf(s.status.Egress, s.spec.Resolver)
+		settings.Resolver = s.env.hostNet.ResolvConf(s.entry().Policy(), s.spec.Resolver)
 	}
 	s.env.metrics.starts.WithLabelValues(method).Inc()
 	return s.timed(ctx, "init", func() error {

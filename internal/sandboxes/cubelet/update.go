@@ -80,8 +80,8 @@ func (s *Runner) applyEgress(ctx context.Context, before, next journal.Entry) er
 	if err != nil {
 		return err
 	}
-	resolvConf := s.env.hostNet.ResolvConf(next.Egress, next.Resolver)
-	if resolvConf == s.env.hostNet.ResolvConf(before.Egress, before.Resolver) {
+	resolvConf := s.env.hostNet.ResolvConf(next.Policy(), next.Resolver)
+	if resolvConf == s.env.hostNet.ResolvConf(before.Policy(), before.Resolver) {
 		return nil
 	}
 	guestCtx, cancel := s.WithLifetime(ctx)
@@ -100,7 +100,7 @@ func (env *environment) egressPolicies(e journal.Entry) map[network.Network]netw
 	if e.Egress == nil {
 		return nil
 	}
-	policy := env.hostNet.Complete(e.Egress, e.Resolver)
+	policy := env.hostNet.Complete(e.Policy(), e.Resolver)
 	policy.DNS.StateFile = filepath.Join(env.journal.Path(e.BoxID()), "resolved.json")
 	return map[network.Network]network.Policy{e.Network: policy}
 }

@@ -188,10 +188,18 @@ func (u *upload) addAttachedVolumes(ctx context.Context, s *Runner, frozen *froz
 	c := u.c
 	for _, m := range s.spec.Volumes {
 		draft, at := c.volumes.DraftPath(), c.roots.VolumePath(s.box.ID, m.ID)
-		if s.can.Machine {
+		if s.can.Machine && m.Target != "" {
 			at = "" // the host has not mounted it
 		}
-		err := c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return frozen.claim(ctx, bytes) })
+		copyVolume := func() error {
+			return c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return frozen.claim(ctx, bytes) })
+		}
+		var err error
+		if m.Target == "" { // The egress proxy finishes a download even while its sandbox is frozen.
+			err = volume.WhileUnchanged(at, copyVolume)
+		} else {
+			err = copyVolume()
+		}
 		if err == nil {
 			err = u.addImage(m.ID, draft)
 		}

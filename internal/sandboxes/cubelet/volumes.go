@@ -14,7 +14,7 @@ import (
 func (s *Runner) attachVolumes(ctx context.Context) error {
 	for _, m := range s.spec.Volumes {
 		if m.Create && s.source == nil { // a resume must not replace a lost volume with an empty one
-			owner, err := volume.OwnerAt(s.box.RootFS, m.Target)
+			owner, err := volume.OwnerAt(s.box.RootFS, m.Target) // A recording covers no directory, so root owns it.
 			if err != nil {
 				return fault.Wrap(fault.RuntimeFailed, err, "volume %s", m.ID)
 			}
@@ -43,10 +43,10 @@ func (s *Runner) attachVolumes(ctx context.Context) error {
 	return nil
 }
 
-// attachVolume lends a volume to a virtual machine until that exits. For other sandboxes it mounts the volume
-// among their bind mounts, so release unmounts it.
+// attachVolume lends a volume to a virtual machine until that exits. For other sandboxes, and for a recording, it mounts
+// the volume among their bind mounts, so release unmounts it.
 func (s *Runner) attachVolume(ctx context.Context, m volume.Mount) error {
-	if !s.can.Machine {
+	if !s.can.Machine || m.Target == "" {
 		return s.env.roots.AttachVolume(ctx, &s.box, s.env.volumes, m)
 	}
 	image, err := s.env.volumes.Lend(ctx, m.ID)

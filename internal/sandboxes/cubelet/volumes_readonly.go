@@ -144,7 +144,7 @@ func (s *Runner) attachVersion(ctx context.Context, m volume.ReadOnly) error {
 		return err
 	}
 	image := s.ledger.versions.Path(m.File())
-	if s.can.Machine {
+	if s.can.Machine && m.Target != "" {
 		f, err := os.Open(image)
 		if err == nil {
 			s.box.Disks = append(s.box.Disks, runtime.Disk{File: f, Dir: volume.DataDir, Target: m.Target, ReadOnly: true})

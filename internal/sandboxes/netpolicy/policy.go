@@ -33,6 +33,8 @@ type Policy struct {
 	// CheckNames enforces domains by Host and SNI on ports 80 and 443, instead of by address.
 	CheckNames bool  `json:"check_names,omitempty"`
 	Inject     Rules `json:"inject,omitempty"`
+	// Downloads is fixed when the sandbox is created, so its host adds it to each policy.
+	Downloads *Downloads `json:"downloads,omitempty"`
 }
 
 // DNS configures a sandbox's resolver.
@@ -55,8 +57,8 @@ func (p Policy) UsesResolver() bool {
 	return p.AllowsByDefault() && len(p.DNS.Servers) == 0 && len(p.DNS.HostServers) > 0 && !slices.ContainsFunc(p.DNS.HostServers, p.Reaches)
 }
 
-// HasNames reports whether p allows or denies a domain.
-func (p Policy) HasNames() bool { return p.AllowsNames() || len(p.DenyNames) > 0 }
+// HasNames reports whether p allows, denies or records domains.
+func (p Policy) HasNames() bool { return p.AllowsNames() || len(p.DenyNames) > 0 || p.Downloads != nil }
 
 // AllowsNames reports whether the allow list has a domain, with or without a port.
 func (p Policy) AllowsNames() bool { return len(p.AllowNames)+len(p.AllowPorts) > 0 }

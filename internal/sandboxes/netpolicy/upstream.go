@@ -22,8 +22,8 @@ func UpstreamOf(e outbound.Exit) Upstream {
 	return Upstream{All: e.Proxy != "", ResolvesNames: e.ResolvesNames, Bypass: e.Bypass()}
 }
 
-// Placeholders are the addresses that sandboxes get for names that only the upstream proxy resolves.
-// They are reserved for documentation, so no server has one.
+// Placeholders are the addresses that sandboxes get for names that only the upstream proxy resolves, and for
+// those that are recorded or replayed. They are reserved for documentation, so no server has one.
 var Placeholders = netip.MustParsePrefix("192.0.2.192/26")
 
 // Placeholder returns the address of a name in Placeholders. Names mostly differ in it, because browsers
@@ -39,7 +39,7 @@ func Placeholder(name Domain) netip.Addr {
 // Proxied reports whether the sandbox's TCP connections to ports 80 and 443 pass its host's egress proxy.
 func (p Policy) Proxied() bool {
 	leaves := p.AllowsByDefault() || p.AllowsNames() || len(p.Allow) > len(p.Private())
-	return !p.DeniesAll() && (len(p.Inject) > 0 || p.CheckNames && p.HasNames() || p.Upstream.All && leaves)
+	return !p.DeniesAll() && (len(p.Inject) > 0 || p.Downloads != nil || p.CheckNames && p.HasNames() || p.Upstream.All && leaves)
 }
 
 // AllowsName reports whether p allows a name on a port without listing its address.

@@ -1,6 +1,9 @@
 package sandbox
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"slices"
+)
 
 // Options are the parts of a sandbox's create request that later decisions depend on. They never change. Only the
 // request is stored, so the JSON names are those of the API.
@@ -18,6 +21,19 @@ type VolumeMount struct {
 	Path     string `json:"path"`
 	ReadOnly bool   `json:"read_only"`
 	Version  string `json:"version"` // of a read-only mount
+
+	Downloads *Downloads `json:"downloads"` // nil unless the volume is a recording, which has no Path
+}
+
+// Downloads says how a sandbox records or replays its downloads.
+type Downloads struct {
+	Task string   `json:"task"`
+	Live []string `json:"live"`
+}
+
+// HasRecording reports whether the sandbox records or replays its downloads.
+func (o Options) HasRecording() bool {
+	return slices.ContainsFunc(o.Volumes, func(m VolumeMount) bool { return m.Downloads != nil })
 }
 
 // E2BOptions change the timeout of a sandbox that was created through E2B's API.

@@ -145,6 +145,14 @@ func CheckVolumeName(name string) error {
 	return nil
 }
 
+// VolumeTarget returns the clean form of a mount's path. That of a recording stays empty.
+func VolumeTarget(at string) string {
+	if at == "" {
+		return ""
+	}
+	return path.Clean(at)
+}
+
 // CheckVolumeID validates an ID, which becomes a file name on a host.
 func CheckVolumeID(id string) error {
 	if !volumeIDPattern.MatchString(id) {

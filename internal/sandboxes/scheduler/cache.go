@@ -70,7 +70,7 @@ var cacheableScores = []string{
 func (c *cycle) cache(relaxed int) *shapeCache {
 	r := c.req
 	if !c.prof.cacheable || c.degraded || r.Explain || r.listAll || r.Affinity != nil || r.External != nil || r.Shares != nil ||
-		r.Direct != "" || r.Volumes || r.ReadOnly || r.EgressProxy || r.Pin != "" || r.Unfit != nil || r.IdlePause ||
+		r.Direct != "" || r.Volumes || r.ReadOnly || r.Downloads || r.EgressProxy || r.Pin != "" || r.Unfit != nil || r.IdlePause ||
 		!r.isCreate() || c.evicting || len(r.Scope) > 0 || len(r.FetchScope) > 0 || len(r.Exclude) > 0 {
 		return nil
 	}

@@ -94,6 +94,8 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 	c.instanceType, _ = v.tags.get(tag{kind: tagType, value: r.InstanceType})
 	c.driver = nil
 	switch {
+	case r.Downloads:
+		c.driver, _ = v.tags.get(tag{kind: tagDownloads, value: r.Driver})
 	case r.ReadOnly:
 		c.driver, _ = v.tags.get(tag{kind: tagReaders, value: r.Driver})
 	case r.Volumes:

@@ -245,6 +245,8 @@ func (c *cycle) unfitReasons() string {
 // volumeKind names the volumes that a driver must be able to mount, if any.
 func (r *Request) volumeKind() string {
 	switch {
+	case r.Downloads:
+		return "recordings of downloads"
 	case r.ReadOnly:
 		return "read-only volumes"
 	case r.Volumes:

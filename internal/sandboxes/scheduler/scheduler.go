@@ -40,6 +40,7 @@ type Request struct {
 	EgressProxy  bool      // the host must have the egress proxy
 	Volumes      bool      // the driver must be able to mount volumes on the host
 	ReadOnly     bool      // The driver must support read-only volumes on the host. It implies Volumes.
+	Downloads    bool      // The host must record and replay downloads for the driver. It implies ReadOnly.
 	Pause        bool      // the driver must be able to save and restore sandboxes on the host; Volumes implies it
 	IdlePause    bool      // the host must be able to pause idle sandboxes of the driver
 	Pin          host.ID   // the host that has the volumes' data; unlike Direct, all filters apply

@@ -40,11 +40,12 @@ const (
 	tagType tagKind = iota
 	tagDriver
 	tagArtifact
-	tagLabel   // key and value
-	tagKey     // has the label, whatever its value
-	tagVolumes // can mount volumes with this driver; empty: with its default driver
-	tagPause   // The value is a driver that can pause.
-	tagReaders // The value is a driver that can mount read-only volumes.
+	tagLabel     // key and value
+	tagKey       // has the label, whatever its value
+	tagVolumes   // can mount volumes with this driver; empty: with its default driver
+	tagPause     // The value is a driver that can pause.
+	tagReaders   // The value is a driver that can mount read-only volumes.
+	tagDownloads // The value is a driver whose downloads the host can record and replay.
 )
 
 // tag is an indexed attribute of hosts.
@@ -333,6 +334,9 @@ func tagsOf(h *host.Record) []tag {
 		}
 		if can.ReadOnlyVolumes {
 			tags = append(tags, tag{kind: tagReaders, value: d})
+		}
+		if can.Downloads {
+			tags = append(tags, tag{kind: tagDownloads, value: d})
 		}
 		if can.Volumes {
 			tags = append(tags, tag{kind: tagVolumes, value: d})

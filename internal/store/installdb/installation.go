@@ -42,6 +42,9 @@ const StepImagePacks = 45
 // and its template center rejects download tickets that are bound to a host.
 const StepRevocation = 46
 
+// StepDownloads is a migration that version 0.5.0 lacks. That version would take a recording for a mount without a path.
+const StepDownloads = StepRevocation
+
 // Installation is the row that every database has.
 type Installation struct {
 	ID     string

@@ -128,3 +128,19 @@ def test_a_lost_response_creates_one_sandbox_or_none(client: Client, box: Sandbo
     with pytest.raises(UnavailableError):
         impatient.create(image=IMAGE, labels=labels)
     assert (client.sandboxes(labels=labels), relay.cuts) == ([], 2)
+
+
+def test_a_recording_is_one_option(client: Client) -> None:
+    volume, fetch = client.create_volume(unique(), "16Mi").name, "busybox wget -qO- --post-data=x http://mirror.test/audit"
+    with client.create(image=IMAGE, wait=600, record=f"{volume}:task", live=["model.test"]) as box:
+        assert "403" in box.run(fetch).stderr
+    with client.create(image=IMAGE, replay=f"{volume}:task") as box:
+        assert "403" in box.run(fetch).stderr
+        (mount,) = box.info.named_volumes
+        assert mount.version and mount.downloads and mount.downloads.task == "task"
+    with client.create(image=IMAGE, replay=f"{volume}@{mount.version}", network=NetworkConfig(allow_out=["other.test"])) as box:
+        assert "bad address" in box.run(fetch).stderr
+    for wrong in {"record": "a", "replay": "a"}, {"live": ["model.test"]}, {"record": "a@version"}, {"replay": "a:"}:
+        with pytest.raises(InvalidError):
+            client.create(image=IMAGE, **wrong)
+    client.delete_volume(volume)

@@ -14,7 +14,7 @@ ROOTS = {
 }
 RENAMED = {"Sandbox": "SandboxInfo", "Run": "RunInfo", "Usage": "RunUsage"}
 # Callers build these. An omitted field is None, because it may differ from false or empty.
-INPUTS = {"NetworkConfig", "InjectRule", "NamedVolumeMount", "RunSetup", "RunPublish"}
+INPUTS = {"NetworkConfig", "InjectRule", "NamedVolumeMount", "Downloads", "RunSetup", "RunPublish"}
 # These may hold credentials, so repr omits them.
 SECRET = re.compile(r".*_access_token|value|headers|env")
 SCALARS = {"string": ("str", '""'), "integer": ("int", "0"), "number": ("float", "0.0"), "boolean": ("bool", "False")}

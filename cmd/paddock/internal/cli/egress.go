@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -62,7 +63,7 @@ func PrintEgress(w io.Writer, log client.EgressLog) {
 		if e.Port != 0 {
 			port = strconv.Itoa(int(e.Port))
 		}
-		Printf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s\t%s\n", e.Name, port, e.Protocol, e.Verdict, e.Count, e.SentBytes, e.ReceivedBytes, JoinOrDash(e.Secrets), OrDash(e.Reason))
+		Printf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s\t%s\n", cmp.Or(e.URL, e.Name), port, e.Protocol, e.Verdict, e.Count, e.SentBytes, e.ReceivedBytes, JoinOrDash(e.Secrets), OrDash(e.Reason))
 	}
 	if log.Dropped > 0 {
 		Printf(w, "\nThe log is full; events not shown: %d\n", log.Dropped)

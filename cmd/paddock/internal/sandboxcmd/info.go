@@ -48,7 +48,16 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 	}
 	cli.Field(w, "labels", cli.FormatLabels(s.Labels))
 	for _, v := range s.NamedVolumes {
-		cli.Printf(w, "volume:\t%s\n", formatVolume(v))
+		switch {
+		case v.Downloads == nil:
+			cli.Printf(w, "volume:\t%s\n", formatVolume(v))
+			continue
+		case v.ReadOnly:
+			cli.Printf(w, "replay:\t%s@%s:%s\n", v.Name, v.Version, v.Downloads.Task)
+		default:
+			cli.Printf(w, "record:\t%s:%s\n", v.Name, v.Downloads.Task)
+		}
+		cli.Field(w, "live", strings.Join(v.Downloads.Live, ","))
 	}
 	printNetwork(w, s.Network)
 	cli.Field(w, "exposed_ports", strings.ReplaceAll(strings.Trim(fmt.Sprint(s.Ports), "[]"), " ", ","))

@@ -18,6 +18,7 @@ type specFlags struct {
 
 	env          cli.EnvFlags
 	network      cli.NetworkFlags
+	downloads    cli.DownloadFlags
 	privileges   privilegeFlags
 	source       sourceFlags
 	wait         time.Duration
@@ -43,6 +44,7 @@ func (s *specFlags) addTo(a *cli.App, c *cobra.Command, r *client.SandboxCreateR
 	f.StringSliceVar(&s.dns, "dns", nil, "DNS server, in place of the template's; the network policy must allow connections to it")
 	s.network.AddTo(c)
 	s.network.AddInjectTo(c)
+	s.downloads.AddTo(c)
 	s.privileges.addTo(c)
 	s.source.addTo(c, r)
 }
@@ -50,6 +52,9 @@ func (s *specFlags) addTo(a *cli.App, c *cobra.Command, r *client.SandboxCreateR
 // send calls create, which sends the request. The argument TEMPLATE|SNAPSHOT means a template if there is one. If there is
 // none, send changes the request to start from the snapshot of that name, and calls create again.
 func (s *specFlags) send(c *cobra.Command, api *client.Client, create func() error) error {
+	if err := s.downloads.CreateVolume(c.Context(), api); err != nil {
+		return err
+	}
 	err := create()
 	name := s.r.TemplateID
 	switch {
@@ -109,6 +114,8 @@ func (s *specFlags) apply(a *cli.App, c *cobra.Command, args []string) (err erro
 	if err := s.privileges.apply(r); err != nil {
 		return err
 	}
-	r.NamedVolumes, err = parseVolumeFlags(s.volumes)
-	return err
+	if r.NamedVolumes, err = parseVolumeFlags(s.volumes); err != nil {
+		return err
+	}
+	return s.downloads.Apply(c, r)
 }

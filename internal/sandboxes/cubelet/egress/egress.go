@@ -26,6 +26,8 @@ type Sandbox struct {
 	Dir     string // holds its log
 	Policy  network.Policy
 	Secrets *Secrets
+
+	Recording egressproxy.Recording
 }
 
 // attachment is the state of one network between Attach and Detach.
@@ -34,6 +36,8 @@ type attachment struct {
 	secrets atomic.Pointer[Secrets]
 	log     sandboxLog
 	policy  atomic.Pointer[network.Policy]
+
+	recording atomic.Pointer[egressproxy.Recording]
 
 	mu       sync.Mutex       // orders the calls to the proxy
 	listener *net.TCPListener // nil unless the proxy has the sandbox
@@ -80,6 +84,7 @@ func (m *Manager) Attach(ctx context.Context, s Sandbox) error {
 		m.attached[s.Network.IP] = a
 	}
 	a.secrets.Store(s.Secrets) // a warm sandbox gets those of its claim
+	a.recording.Store(&s.Recording)
 	a.policy.Store(&s.Policy)
 	m.mu.Unlock()
 	return m.sync(ctx, a)
@@ -118,7 +123,7 @@ func (m *Manager) sync(ctx context.Context, a *attachment) (err error) {
 	secrets := a.secrets.Load().Current()
 	return m.proxy.Set(ctx, a.network.IP, egressproxy.Sandbox{
 		Listener: a.listener, Policy: policy, NameServers: m.nets.NameServers(policy),
-		Secrets: secrets.GetValues(), CACert: secrets.GetCaCert(), CAKey: secrets.GetCaKey(),
+		Secrets: secrets.GetValues(), CACert: secrets.GetCaCert(), CAKey: secrets.GetCaKey(), Recording: *a.recording.Load(),
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
@@ -29,6 +30,8 @@ func explain(e network.Event, policy network.Policy) outcome {
 	ip, query := e.To.Addr(), !e.To.IsValid()
 	o := outcome{Name: cmp.Or(string(e.Name), ip.String()), Port: e.To.Port(), Protocol: e.Protocol, Verdict: blocked, Reason: egressproxy.ReasonPolicy}
 	switch {
+	case policy.Downloads != nil && e.Blocked && e.Protocol == "tcp" && o.Port != 53 && frozenOut(ip, policy):
+		o.Reason, o.Download = egressproxy.ReasonFrozen, client.DownloadMissed
 	case policy.Upstream.ResolvesNames && netpolicy.Placeholders.Contains(ip) && (e.Protocol != "udp" || o.Port != 80 && o.Port != 443):
 		o.Verdict, o.Reason = string(egressproxy.Failed), "only the upstream proxy resolves this name, and it serves only TCP ports 80 and 443"
 	case !e.Blocked:
@@ -60,16 +63,38 @@ func explain(e network.Event, policy network.Policy) outcome {
 	return o
 }
 
+// frozenOut reports whether only the sandbox's recording keeps it from ip.
+func frozenOut(ip netip.Addr, policy network.Policy) bool {
+	return policy.AllowsByDefault() && netpolicy.Placeholders.Contains(ip) || policy.Reaches(ip) && !policy.ListsAddress(ip)
+}
+
+// NoteInterruption logs that a sandbox with a recording has run while the proxy or its log did not.
+func (m *Manager) NoteInterruption(n network.Network) {
+	if a := m.find(n.IP); a != nil {
+		a.log.add(time.Now(), interruption())
+	}
+}
+
+func interruption() entry {
+	e := egressproxy.Interruption()
+	return entry{outcome: outcome{Protocol: "tcp", Verdict: string(e.Verdict), Reason: e.Reason, Download: e.DownloadProblem()}, Connections: 1}
+}
+
 // record adds what the proxy reports about the sandbox with the address ip.
 func (m *Manager) record(ip string, entries []egressproxy.Entry) {
 	a := m.find(ip)
 	if a == nil {
 		return
 	}
+	policy := a.policy.Load()
 	for _, e := range entries {
 		o := outcome{Name: nameOrAddress(e.Name, e.Address), Port: e.Port, Protocol: "tcp", Verdict: string(e.Verdict), Reason: e.Reason}
 		if e.Reason == egressproxy.ReasonPolicy {
 			o.AllowOut = o.Name
+		}
+		// The policy may have changed since, so an entry with a URL and an interruption always count.
+		if e.URL != "" || e.Port == 0 || policy.Downloads != nil && e.Name == "" || policy.Freezes(netpolicy.Domain(e.Name)) {
+			o.Download, o.URL = e.DownloadProblem(), e.URL
 		}
 		a.log.add(e.Time, entry{outcome: o, Connections: e.Connections, Sent: e.Sent, Received: e.Received, Secrets: e.Secrets})
 	}

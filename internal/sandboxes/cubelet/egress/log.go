@@ -3,6 +3,8 @@ package egress
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -29,6 +31,8 @@ type outcome struct {
 	Verdict  string `json:"verdict"`
 	Reason   string `json:"reason,omitempty"`
 	AllowOut string `json:"allow_out,omitempty"`
+	Download string `json:"download,omitempty"`
+	URL      string `json:"url,omitempty"`
 }
 
 // entry is the sum of events; see hostpb.EgressLogEntry.
@@ -62,14 +66,17 @@ type sandboxLog struct {
 	dirty   bool
 }
 
-// loadLocked treats a missing or damaged file as empty.
+// loadLocked treats a missing file as empty, and a damaged one as a log that has dropped an event.
 func (l *sandboxLog) loadLocked() {
 	if l.entries != nil {
 		return
 	}
 	l.entries = map[outcome]*entry{}
 	var stored storedLog
-	if b, err := os.ReadFile(filepath.Join(l.dir, LogFile)); err != nil || json.Unmarshal(b, &stored) != nil {
+	if b, err := os.ReadFile(filepath.Join(l.dir, LogFile)); errors.Is(err, fs.ErrNotExist) {
+		return
+	} else if err != nil || json.Unmarshal(b, &stored) != nil {
+		l.dropped = 1
 		return
 	}
 	l.dropped = stored.Dropped
@@ -135,6 +142,7 @@ func (l *sandboxLog) read() *hostpb.GetEgressLogResponse {
 		response.Entries = append(response.Entries, &hostpb.EgressLogEntry{
 			Name: e.Name, Port: int32(e.Port), Protocol: e.Protocol, Verdict: e.Verdict, Reason: e.Reason, AllowOut: e.AllowOut,
 			Connections: e.Connections, SentBytes: e.Sent, ReceivedBytes: e.Received, Secrets: slices.Clone(e.Secrets),
+			Download: e.Download, Url: e.URL,
 			FirstAt: timestamppb.New(e.First), LastAt: timestamppb.New(e.Last),
 		})
 	}

@@ -114,6 +114,10 @@ func (c *client) serve() {
 	c.name, c.unread = g.name, g.data
 
 	config := c.sandbox.config.Load()
+	if g.http && config.Policy.Freezes(c.name) {
+		c.serveDownloads(c)
+		return
+	}
 	// The upstream proxy may take plain HTTP only request by request.
 	if g.http && (!config.ignoresNames(c.dialed) || c.sandbox.server.proxy.serves(target{ip: c.dialed.Addr(), port: httpPort})) {
 		if g.http2 {
@@ -174,7 +178,11 @@ func (c *client) decrypt(to target, offered []string) error {
 	if err != nil {
 		return errNoAuthority
 	}
-	protocols, first := c.sandbox.negotiate(to, offered)
+	frozen := c.sandbox.config.Load().Policy.Freezes(c.name)
+	protocols, first := []string{protocolHTTP1}, probe{}
+	if !frozen {
+		protocols, first = c.sandbox.negotiate(to, offered)
+	}
 	decrypted := tls.Server(c, &tls.Config{
 		Certificates: []tls.Certificate{certificate}, NextProtos: protocols,
 		SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
@@ -188,9 +196,12 @@ func (c *client) decrypt(to target, offered []string) error {
 	}
 	_ = c.SetDeadline(time.Time{})
 	c.meter.unused = errUnused // some programs check the certificate after the handshake
-	if decrypted.ConnectionState().NegotiatedProtocol == protocolHTTP2 {
+	switch {
+	case frozen:
+		c.serveDownloads(decrypted)
+	case decrypted.ConnectionState().NegotiatedProtocol == protocolHTTP2:
 		c.serveHTTP2(decrypted)
-	} else {
+	default:
 		go c.serveHTTP1(decrypted, first) // without the large stack of the handshake
 	}
 	return nil

@@ -29,6 +29,7 @@ type Entry struct {
 	Port    uint16
 	Verdict Verdict
 	Reason  string
+	URL     string // of a refused request for a recorded name, without its query
 
 	Connections, Sent, Received int64
 	Secrets                     []string // names
@@ -44,6 +45,7 @@ type outcome struct {
 	name    netpolicy.Domain
 	dialed  netip.AddrPort
 	refusal refusal // zero if allowed
+	url     string
 }
 
 // ledger collects a sandbox's entries between two reports.
@@ -100,11 +102,11 @@ func (l *ledger) entryLocked(o outcome, withSecrets bool) *Entry {
 		limit += maxEntries
 	}
 	if l.entries[o] == nil && len(l.entries) >= limit {
-		o.name, o.dialed = "", netip.AddrPortFrom(netip.Addr{}, o.dialed.Port())
+		o.name, o.url, o.dialed = "", "", netip.AddrPortFrom(netip.Addr{}, o.dialed.Port())
 	}
 	e := l.entries[o]
 	if e == nil {
-		e = &Entry{Time: time.Now(), Name: string(o.name), Address: o.dialed.Addr(), Port: o.dialed.Port(), Verdict: Allowed}
+		e = &Entry{Time: time.Now(), Name: string(o.name), Address: o.dialed.Addr(), Port: o.dialed.Port(), Verdict: Allowed, URL: o.url}
 		if o.refusal.verdict != "" {
 			e.Verdict, e.Reason = o.refusal.verdict, o.refusal.reason
 		}
@@ -117,11 +119,18 @@ func (l *ledger) entryLocked(o outcome, withSecrets bool) *Entry {
 func (m *meter) note(name netpolicy.Domain, err error, secrets ...string) {
 	m.ledger.mu.Lock()
 	defer m.ledger.mu.Unlock()
-	m.noteLocked(name, err, secrets)
+	m.noteLocked(name, err, "", secrets)
 }
 
-func (m *meter) noteLocked(name netpolicy.Domain, err error, secrets []string) {
-	o := outcome{name: name, dialed: m.latest.dialed}
+// noteURL records why a request for a recorded name was refused.
+func (m *meter) noteURL(name netpolicy.Domain, err error, url string) {
+	m.ledger.mu.Lock()
+	defer m.ledger.mu.Unlock()
+	m.noteLocked(name, err, url, nil)
+}
+
+func (m *meter) noteLocked(name netpolicy.Domain, err error, url string, secrets []string) {
+	o := outcome{name: name, dialed: m.latest.dialed, url: url}
 	if err != nil {
 		o.refusal = *refusalOf(err)
 	}
@@ -154,7 +163,7 @@ func (m *meter) close(name netpolicy.Domain) {
 	m.ledger.mu.Lock()
 	defer m.ledger.mu.Unlock()
 	if len(m.counted) == 0 {
-		m.noteLocked(name, m.unused, nil)
+		m.noteLocked(name, m.unused, "", nil)
 	}
 	m.drainLocked()
 	delete(m.ledger.meters, m)

@@ -18,7 +18,7 @@ import (
 const (
 	// programName, as argument 0, makes any program that links this package run the proxy.
 	programName = "paddock-egress"
-	// The process inherits a stream socket for commands and replies, and a packet socket for listeners.
+	// The process inherits a stream socket for commands and replies, and a packet socket for listeners and directories.
 	commandsFD, listenersFD = 3, 4
 
 	callTimeout = 2 * time.Minute
@@ -107,7 +107,7 @@ func (p *process) call(c command) (r reply, err error) {
 		return r, err
 	}
 	if c.Set != nil {
-		if err := sendListener(p.listeners, c.Set.Listener); err != nil {
+		if err := sendFiles(p.listeners, c.Set); err != nil {
 			return r, err
 		}
 	}
@@ -126,32 +126,45 @@ func (p *process) kill() string {
 	return p.cmd.ProcessState.String()
 }
 
-func sendListener(to *net.UnixConn, l *net.TCPListener) error {
-	return control(l, func(fd int) error {
-		_, _, err := to.WriteMsgUnix([]byte{0}, unix.UnixRights(fd), nil)
+// sendFiles sends a sandbox's listener and, if it can be opened, the directory of its recording. Without
+// that directory, the process refuses and logs the requests that need it.
+func sendFiles(to *net.UnixConn, sb *Sandbox) error {
+	var dirs []int
+	if sb.Recording.Dir != "" && sb.Policy.Downloads != nil {
+		if dir, err := unix.Open(sb.Recording.Dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err == nil {
+			defer unix.Close(dir)
+			dirs = []int{dir}
+		}
+	}
+	return control(sb.Listener, func(fd int) error {
+		_, _, err := to.WriteMsgUnix([]byte{0}, unix.UnixRights(append([]int{fd}, dirs...)...), nil)
 		return err
 	})
 }
 
-func receiveListener(from *net.UnixConn) (*net.TCPListener, error) {
-	oob := make([]byte, unix.CmsgSpace(4))
+// receiveFiles returns what sendFiles has sent. dir may be nil.
+func receiveFiles(from *net.UnixConn) (_ *net.TCPListener, dir *os.File, _ error) {
+	oob := make([]byte, unix.CmsgSpace(2*4))
 	_, n, _, _, err := from.ReadMsgUnix(make([]byte, 1), oob)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	messages, err := unix.ParseSocketControlMessage(oob[:n])
 	if err != nil || len(messages) != 1 {
-		return nil, errors.Join(errors.New("no listener arrived; the limit of open files may be too low"), err)
+		return nil, nil, errors.Join(errors.New("no listener arrived; the limit of open files may be too low"), err)
 	}
 	fds, err := unix.ParseUnixRights(&messages[0])
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	f := os.NewFile(uintptr(fds[0]), "listener")
 	defer f.Close()
 	l, err := net.FileListener(f)
 	if err != nil {
-		return nil, err
+		return nil, nil, err // The cubelet ends the process after an error.
 	}
-	return l.(*net.TCPListener), nil
+	if len(fds) > 1 {
+		dir = os.NewFile(uintptr(fds[1]), "recording")
+	}
+	return l.(*net.TCPListener), dir, nil
 }

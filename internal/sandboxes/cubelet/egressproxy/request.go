@@ -27,6 +27,9 @@ func (x *exchange) check(method, host, uri string, header iter.Seq2[string, stri
 	} else if host != string(c.name) && hostName(host, httpsPort) != c.name {
 		return errHost
 	}
+	if config.Policy.Freezes(x.name) {
+		return errMixed
+	}
 	separates := func(r rune) bool { return r <= ' ' || r == 0x7f }
 	if strings.EqualFold(method, http.MethodConnect) || uri != "*" && !strings.HasPrefix(uri, "/") || strings.ContainsFunc(uri, separates) {
 		return errTarget

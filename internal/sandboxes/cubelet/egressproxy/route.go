@@ -25,9 +25,13 @@ func (c *config) route(name netpolicy.Domain, dialed netip.AddrPort) (target, er
 	p := &c.Policy
 	byName, byAddress := target{name: name, port: dialed.Port()}, target{ip: dialed.Addr(), port: dialed.Port()}
 	switch {
-	case c.decrypts(name, dialed):
+	case c.decrypts(name, dialed), p.Downloads != nil && name != "": // A live name must not lead to an address of the sandbox's choice.
 		if p.Resolves(name) {
 			return byName, nil
+		}
+	case p.Downloads != nil && !p.ListsAddress(dialed.Addr()):
+		if p.Reaches(dialed.Addr()) || netpolicy.Placeholders.Contains(dialed.Addr()) {
+			return target{}, errFrozen
 		}
 	case c.routesByName(name, dialed):
 		return byName, nil
@@ -58,18 +62,17 @@ func (c *config) routesByName(name netpolicy.Domain, dialed netip.AddrPort) bool
 }
 
 func (c *config) decrypts(name netpolicy.Domain, dialed netip.AddrPort) bool {
-	return dialed.Port() == httpsPort && c.Policy.Inject.Covers(name)
+	return dialed.Port() == httpsPort && (c.Policy.Inject.Covers(name) || c.Policy.Freezes(name))
 }
 
 // allowsAnyName reports whether the address rules allow ip, and no denied domain can override them.
 func (c *config) allowsAnyName(ip netip.Addr) bool {
-	listed := func(n netip.Prefix) bool { return n.Bits() > 0 && n.Contains(ip) } // 0.0.0.0/0 only means the internet
-	return c.Policy.Reaches(ip) && (len(c.Policy.DenyNames) == 0 || slices.ContainsFunc(c.Policy.Allow, listed))
+	return c.Policy.Reaches(ip) && (len(c.Policy.DenyNames) == 0 || c.Policy.ListsAddress(ip))
 }
 
 // ignoresNames reports whether all connections to dialed pass unchanged.
 func (c *config) ignoresNames(dialed netip.AddrPort) bool {
-	return c.allowsAnyName(dialed.Addr()) && (dialed.Port() == httpPort || len(c.Policy.Inject) == 0)
+	return c.Policy.Downloads == nil && c.allowsAnyName(dialed.Addr()) && (dialed.Port() == httpPort || len(c.Policy.Inject) == 0)
 }
 
 // reachesResolved reports whether the policy allows ip, to which the target's name, if any, resolved through aliases.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/recordingdir"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
@@ -49,6 +51,10 @@ type sandbox struct {
 	dials      *rate.Limiter
 
 	clients, servers, requests, splices semaphore
+
+	recording   atomic.Pointer[recordingdir.Dir] // nil until its volume is mounted
+	fetches     sync.Map                         // has a channel for each recording.Key that is being recorded
+	downloading atomic.Int64                     // requests for recorded names that are in progress
 
 	mu           sync.Mutex
 	leases       map[*lease]struct{}
@@ -104,6 +110,19 @@ func (s *sandbox) close() {
 	_ = s.config.Load().Listener.Close()
 	s.cancel()
 	s.revokeLeases()
+	if dir := s.recording.Load(); dir != nil {
+		dir.Close()
+	}
+}
+
+// useRecording takes over the directory of the sandbox's recording, which never changes once it is known.
+func (s *sandbox) useRecording(dir *os.File, next Sandbox) {
+	if s.recording.Load() != nil {
+		_ = dir.Close() // It was not used.
+		return
+	}
+	r := next.Recording
+	s.recording.Store(recordingdir.New(dir, recordingdir.Options{Task: next.Policy.Downloads.Task, Writable: r.Version == "", Content: r.Version}))
 }
 
 // hold calls revoke as soon as the sandbox is removed or its configuration is not valid, unless release

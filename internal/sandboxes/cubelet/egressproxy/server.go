@@ -37,6 +37,7 @@ type server struct {
 	roots     *x509.CertPool
 	proxy     upstream
 	http      *http.Server
+	downloads *http.Server
 	listeners *net.UnixConn
 	sandboxes map[string]*sandbox // used only by commands
 }
@@ -47,7 +48,7 @@ func serveCommands() error {
 	if err != nil {
 		return err
 	}
-	s := &server{sandboxes: map[string]*sandbox{}, http: newHTTPServer()}
+	s := &server{sandboxes: map[string]*sandbox{}, http: newHTTPServer(), downloads: newDownloadServer()}
 	if s.listeners, err = unixConn(listenersFD); err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func (s *server) execute(c command, logs map[string][]Entry) error {
 	case c.Start != nil:
 		return s.start(*c.Start)
 	case c.Set != nil:
-		listener, err := receiveListener(s.listeners)
+		listener, dir, err := receiveFiles(s.listeners)
 		if err != nil {
 			return err
 		}
@@ -80,11 +81,16 @@ func (s *server) execute(c command, logs map[string][]Entry) error {
 			sb = newSandbox(s)
 			s.sandboxes[c.ID] = sb
 		}
-		c.Set.Listener = listener
+		if c.Set.Listener = listener; dir != nil {
+			sb.useRecording(dir, *c.Set)
+		}
 		return sb.configure(*c.Set)
 	case c.Remove && sb != nil:
+		if sb.downloading.Load() > 0 {
+			logs[c.ID] = []Entry{Interruption()}
+		}
 		sb.close()
-		logs[c.ID] = sb.ledger.take()
+		logs[c.ID] = append(logs[c.ID], sb.ledger.take()...)
 		delete(s.sandboxes, c.ID)
 	case c.Flush:
 		for id, sb := range s.sandboxes {

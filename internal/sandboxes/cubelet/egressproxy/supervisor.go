@@ -1,5 +1,6 @@
 // Package egressproxy is the transparent proxy for sandboxes' connections to ports 80 and 443. It checks
-// names against the sandbox's policy, adds headers for domains that have a rule, and reports every connection.
+// names against the sandbox's policy, adds headers for domains that have a rule, records or replays
+// downloads, and reports every connection.
 //
 // The proxy parses untrusted traffic, so it runs as an unprivileged process, which a Supervisor in the
 // cubelet starts from the cubelet's own executable. Secrets reach it over a socket pair, and are never written
@@ -51,6 +52,15 @@ type Sandbox struct {
 	Secrets map[string]string
 	// CACert and CAKey are PEM. While the key is missing, connections to domains with a rule wait for it.
 	CACert, CAKey []byte
+	// Recording serves Policy.Downloads. The proxy keeps its directory open until Remove.
+	Recording Recording
+}
+
+// Recording is a mounted volume with recorded downloads.
+type Recording struct {
+	Dir string `json:"-"` // empty until the volume is mounted
+	// Version identifies the volume and its version if it is replayed, and is empty if it is recorded.
+	Version string
 }
 
 // Supervisor runs the proxy's process from the first Set until Close.
@@ -107,8 +117,8 @@ func (s *Supervisor) Remove(ctx context.Context, id string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sandboxes.Delete(id)
 	_ = s.call(ctx, command{ID: id, Remove: true}) // a failure ends the process, and with it the connections
+	s.sandboxes.Delete(id)
 	return nil
 }
 
@@ -184,6 +194,11 @@ func (s *Supervisor) call(ctx context.Context, c command) error {
 	if err != nil {
 		err = fmt.Errorf("the egress proxy failed: %w (%s)", err, s.stop())
 		s.options.Log.WarnContext(ctx, "the egress proxy ended, which closed its connections", slog.String("error", err.Error()))
+		for id, sb := range s.sandboxes.Range {
+			if sb.(Sandbox).Policy.Downloads != nil && s.options.Record != nil {
+				s.options.Record(id.(string), []Entry{Interruption()})
+			}
+		}
 		return err
 	}
 	for id, entries := range r.Log {

@@ -73,6 +73,10 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
+	downloads, err := hostpolicy.ParseDownloads(r.GetDownloads(), volumes, readOnly)
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
 	if len(volumes) > 0 && r.GetSnapshotId() != "" {
 		return nil, serve.GRPCError(fault.New(fault.Unsupported, "sandbox %s: a sandbox that starts from a snapshot cannot mount volumes", r.GetSandboxId()))
 	}
@@ -89,7 +93,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	i, err := s.c.Create(ctx, journal.Entry{
 		Spec: journal.Spec{
 			ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Snapshot: r.GetSnapshotId(), Record: r.GetRecord(),
-			Driver: driver, Privileges: privileges, HostMounts: mounts, Volumes: volumes, ReadOnlyVolumes: readOnly, Resolver: resolver, Secrets: secrets,
+			Driver: driver, Privileges: privileges, HostMounts: mounts, Volumes: volumes, ReadOnlyVolumes: readOnly, Downloads: downloads, Resolver: resolver, Secrets: secrets,
 			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(), IdlePause: time.Duration(r.GetIdlePauseMs()) * time.Millisecond,
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,

@@ -12,6 +12,7 @@ import (
 // in one of them, so a new restriction belongs there.
 var SecurityMessages = map[protoreflect.Name]bool{
 	"Egress": true, "InjectRule": true, "EgressSecrets": true, "Resolver": true, "Privileges": true, "HostMount": true, "VolumeMount": true, "ReadOnlyVolume": true,
+	"Downloads": true,
 }
 
 // unknownSecurityField names a field in the SecurityMessages of a request that this version does not know,

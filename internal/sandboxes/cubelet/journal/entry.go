@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -53,6 +54,8 @@ type Spec struct {
 	Volumes    []volume.Mount         `json:"volumes,omitempty"`
 
 	ReadOnlyVolumes []volume.ReadOnly `json:"read_only_volumes,omitempty"`
+	// Downloads is set if one of the volumes is a recording, which has no target.
+	Downloads *netpolicy.Downloads `json:"downloads,omitempty"`
 
 	// HostGuest gives a start from files the host's guest in place of the template's. The master
 	// sets it again for each generation.
@@ -117,8 +120,20 @@ type Status struct {
 	Failed *Failure `json:"failed,omitempty"`
 }
 
-// Injects reports whether the sandbox has injection rules.
-func (s *Status) Injects() bool { return s.Egress != nil && len(s.Egress.Inject) > 0 }
+// NeedsCA reports whether the egress proxy decrypts some of the sandbox's traffic, for injection rules or for a recording.
+func (e Entry) NeedsCA() bool {
+	return e.Downloads != nil || e.Egress != nil && len(e.Egress.Inject) > 0
+}
+
+// Policy returns the current egress policy with the sandbox's use of a recording, or nil if it denies all egress.
+func (e Entry) Policy() *network.Policy {
+	if e.Egress == nil {
+		return nil
+	}
+	policy := *e.Egress
+	policy.Downloads = e.Downloads
+	return &policy
+}
 
 // BoxID returns the name of the sandbox's directory. A claimed warm
 // sandbox keeps the name that it was started with, so only the entry maps it to the sandbox ID.

@@ -140,6 +140,9 @@ func (p *Pool) chainParams(n Network, policy Policy) chainParams {
 			break
 		}
 	}
+	if policy.Downloads != nil { // The internet is reached only through the egress proxy.
+		s.Internet = false
+	}
 	s.Private, s.Public, s.Deny = formatSet(inside), formatSet(outside), formatSet(policy.Deny)
 	return s
 }

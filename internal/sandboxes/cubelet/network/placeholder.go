@@ -23,7 +23,8 @@ func needsAddress(policy Policy, name netpolicy.Domain) bool {
 	return slices.ContainsFunc(policy.PortsOf(name), func(port uint16) bool { return port != 80 && port != 443 })
 }
 
-// placeholder answers for such a name. The rules do not open the address: the egress proxy takes the
+// placeholder answers for a name that the upstream proxy resolves, or that is recorded or replayed.
+// The rules do not open the address: the egress proxy takes the
 // connections to it, and finds the name in them.
 func (r *resolver) placeholder(name netpolicy.Domain, qtype uint16) dnsproxy.Answer {
 	if qtype != dns.TypeA {

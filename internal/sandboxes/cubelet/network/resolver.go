@@ -233,7 +233,7 @@ func (r *resolver) answer(ctx context.Context, queryName string, qtype uint16) d
 		return dnsproxy.Answer{}
 	}
 	upstream := resolvedUpstream(policy, name)
-	if upstream && !needsAddress(policy, name) {
+	if policy.Freezes(name) || upstream && !needsAddress(policy, name) {
 		return r.placeholder(name, qtype)
 	}
 	a, err := dnsproxy.Lookup(ctx, r.pool.NameServers(policy), string(name), qtype)

@@ -51,16 +51,16 @@ func (r Mounts) Bind(box *runtime.Sandbox, mounts []hostpolicy.HostMount) error 
 // VolumePath returns the mount point of a volume of a box.
 func (r Mounts) VolumePath(box, id string) string { return filepath.Join(r.path(box), id) }
 
-// AttachVolume mounts a volume and adds it to box.Mounts. Call it after Bind.
+// AttachVolume mounts a volume and adds it to box.Mounts, unless it has no target. Call it after Bind.
 func (r Mounts) AttachVolume(ctx context.Context, box *runtime.Sandbox, from volume.Store, m volume.Mount) error {
 	source, err := from.Attach(ctx, m.ID, r.VolumePath(box.ID, m.ID))
-	if err == nil {
+	if err == nil && m.Target != "" {
 		box.Mounts = append(box.Mounts, runtime.Mount{Source: source, Target: m.Target})
 	}
 	return err
 }
 
-// BindVersion adds a read-only volume, whose file system is mounted at from, to box.Mounts. Call it after Bind.
+// BindVersion is AttachVolume for a read-only volume, whose file system is mounted at from.
 func (r Mounts) BindVersion(box *runtime.Sandbox, m volume.ReadOnly, from string) error {
 	data, err := volume.DataPath(m.ID, from)
 	if err != nil {
@@ -71,7 +71,7 @@ func (r Mounts) BindVersion(box *runtime.Sandbox, m volume.ReadOnly, from string
 		return err
 	}
 	bound, err := restrict(hostpolicy.HostMount{Target: m.Target, ReadOnly: true}, at)
-	if err == nil {
+	if err == nil && m.Target != "" {
 		box.Mounts = append(box.Mounts, bound)
 	}
 	return err

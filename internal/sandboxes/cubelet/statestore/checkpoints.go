@@ -112,7 +112,7 @@ func (c *Checkpoints) startKeyLocked(e journal.Entry) (key startKey, ok bool) {
 	if e.Terms == nil && e.PreloadKey == "" && !c.allowed[e.TemplateID] || !c.eligible(e.Spec) || e.Snapshot != "" {
 		return key, false
 	}
-	if e.Injects() && !c.preloadsLocked(e) { // a program reads its trusted certificates when it starts
+	if e.NeedsCA() && !c.preloadsLocked(e) { // a program reads its trusted certificates when it starts
 		return key, false
 	}
 	c.ForgetEvictedLocked()

@@ -31,6 +31,9 @@ const (
 	runDir      = "/run/paddock-ca"
 	buildDir    = "/.paddock/trust"
 	anchorName  = "paddock.crt"
+
+	aptFile    = "/etc/apt/apt.conf.d/99paddock-recording"
+	aptSetting = "Acquire::Check-Valid-Until \"false\";\n"
 )
 
 // systemStores are the distributions' bundles, and the directories from which their tools rebuild them.
@@ -79,6 +82,8 @@ type Sandbox struct {
 	// Build says that the sandbox's files are the base of an image, which a build step may copy or upgrade.
 	// Install then adds to the stores that exist, and keeps its other files in buildDir.
 	Build bool
+	// OldIndexes makes apt accept a signed index that has expired, as that of a recording does after a week.
+	OldIndexes bool
 
 	seen map[string]*envdpb.EntryInfo // by path, during one Install; nil for what was missing
 }
@@ -128,6 +133,9 @@ func (s Sandbox) Install(ctx context.Context, text []byte) (envs map[string]stri
 	s.extendJava(ctx, certificates)
 	if s.shareVariables(ctx, envs); s.Build {
 		return envs, ctx.Err()
+	}
+	if s.OldIndexes && s.exists(ctx, path.Dir(aptFile)) {
+		s.offer(ctx, aptFile, []byte(aptSetting))
 	}
 	s.addHashedNames(ctx, certificates)
 	s.extendChromium(ctx, certificates)

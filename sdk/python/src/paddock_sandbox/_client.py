@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
-from . import _context, _create, _runs, _wire, models
+from . import _context, _create, _recordings, _runs, _wire, models
 from ._arguments import AnyPath, CommandLine, Data, Environment, checked
 from ._build import AsyncBuild
 from ._errors import UnavailableError, invalid
@@ -82,6 +82,9 @@ class AsyncClient:
         capabilities: Sequence[str] | None = None,
         driver: str | None = None,
         registry_auth: tuple[str, str] | None = None,
+        record: str | None = None,
+        replay: str | None = None,
+        live: Sequence[str] | None = None,
     ) -> AsyncSandbox:
         """Creates a sandbox from a template, an image or a snapshot. If the call is cancelled or fails, none remains.
 
@@ -90,6 +93,10 @@ class AsyncClient:
         next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
         An option that the template overrides is an error.
+
+        `record="VOLUME[:TASK]"` stores the sandbox's downloads in a volume, which is created if it is missing, and
+        `replay="VOLUME[@VERSION][:TASK]"` answers them from it. Both allow all domains unless `network` says which.
+        The domains in `live` are reached as usual, and never stored.
 
         With `keep=True`, a `with` block leaves the sandbox running, and with `keep=False` it deletes even one that `reuse` has found.
         """
@@ -117,6 +124,10 @@ class AsyncClient:
             "driver": driver,
             **_wire.registry_login(registry_auth),
         }
+        if recording := _recordings.mount(record, replay, live):
+            body |= {"named_volumes": [*(volumes or ()), recording], "cube_network_config": _recordings.with_all_domains(network)}
+            if not recording.read_only:
+                await _recordings.provide_volume(self._http, recording.name)
         if "security_context" in container and image is None:
             await _create.check_security(self._http, body, user, capabilities or [])
 

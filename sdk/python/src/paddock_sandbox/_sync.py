@@ -80,6 +80,9 @@ class Client:
         capabilities: Sequence[str] | None = None,
         driver: str | None = None,
         registry_auth: tuple[str, str] | None = None,
+        record: str | None = None,
+        replay: str | None = None,
+        live: Sequence[str] | None = None,
     ) -> Sandbox:
         """Creates a sandbox from a template, an image or a snapshot. If the call is cancelled or fails, none remains.
 
@@ -88,6 +91,10 @@ class Client:
         next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
         An option that the template overrides is an error.
+
+        `record="VOLUME[:TASK]"` stores the sandbox's downloads in a volume, which is created if it is missing, and
+        `replay="VOLUME[@VERSION][:TASK]"` answers them from it. Both allow all domains unless `network` says which.
+        The domains in `live` are reached as usual, and never stored.
 
         With `keep=True`, a `with` block leaves the sandbox running, and with `keep=False` it deletes even one that `reuse` has found.
         """
@@ -122,6 +129,9 @@ class Client:
                     capabilities=capabilities,
                     driver=driver,
                     registry_auth=registry_auth,
+                    record=record,
+                    replay=replay,
+                    live=live,
                 ),
                 creates=True,
             ),

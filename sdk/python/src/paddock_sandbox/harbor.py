@@ -27,6 +27,7 @@ from ._client import AsyncClient
 from ._errors import BuildError, InvalidError, PaddockError, unavailable
 from ._evals import access, compose, downloads, ports, single
 from ._evals.container import Container, Exec, NotStartedError
+from ._evals.frozen import Frozen
 from ._evals.lease import Lease, Size, connect, policy
 from ._evals.outages import WatchedTransport
 from ._evals.progress import Progress, warn
@@ -45,6 +46,8 @@ __all__ = ["PaddockEnvironment"]
 
 _IDLE = ["sh", "-c", "sleep infinity"]  # as under Harbor's Docker backend
 _MAX_OUTPUT = 256 << 20
+_TEST_OUTPUT = "/logs/verifier/test-stdout.txt"  # Harbor does not announce the tests, but their command writes this file.
+_READ_REWARD = "cd /logs/verifier && if [ -e reward.json ]; then head -c 1000000 reward.json; else head -c 1000 reward.txt; fi"
 _PROBE_TIME = 5  # A server that takes more seconds than this for a simple question is not working.
 
 # While Harbor copies a directory through a compressed archive, this is the directory's name in the sandbox.
@@ -58,14 +61,33 @@ class PaddockOptions(EnvironmentOptions):
         default=None, description="The TCP ports, besides 80 and 443, that each name of an allow list opens."
     )
 
-    @field_validator("allowed_ports", mode="before")
+    record: str | None = Field(default=None, description="The volume in which the trials record their downloads.")
+    replay: str | None = Field(default=None, description="The recording that answers the trials' downloads, as VOLUME or VOLUME@VERSION.")
+    live: list[str] | None = Field(default=None, description="The domains that a recording leaves alone, such as a model's.")
+
+    @field_validator("record", "replay", mode="before")
     @classmethod
-    def _split_ports(cls, value: object) -> object:
-        return [port for port in str(value).split(",") if port] if isinstance(value, str | int) else value
+    def _as_text(cls, value: object) -> object:
+        return str(value) if type(value) is int else value  # Harbor reads a name such as 2027 as a number.
+
+    @field_validator("allowed_ports", "live", mode="before")
+    @classmethod
+    def _split(cls, value: object) -> object:
+        return [item for item in str(value).split(",") if item] if isinstance(value, str | int) else value
 
 
 class CommandTimedOutError(RuntimeError):
     """A command has used up its own time."""
+
+
+def _passed(reward: str) -> bool:
+    """Says whether the text of a reward file has only full scores."""
+    try:
+        value = json.loads(reward)
+        scores = list(value.values()) if isinstance(value, dict) else [value]
+        return bool(scores) and all(score >= 1 for score in scores)
+    except (ValueError, TypeError):
+        return False
 
 
 class PaddockEnvironment(BaseEnvironment):
@@ -75,6 +97,8 @@ class PaddockEnvironment(BaseEnvironment):
 
     _client: AsyncClient | None = None
     _lease: Lease | None = None
+    _frozen: Frozen | None = None
+    _tested = False
     _stopped_by = ""
 
     @staticmethod
@@ -113,6 +137,12 @@ class PaddockEnvironment(BaseEnvironment):
     @cached_property
     def _record(self) -> Record:
         return Record.of(self.trial_paths)
+
+    @cached_property
+    def _number(self) -> int:
+        """The agent's environment starts first and has 0. Those of separate verifiers follow."""
+        self._record.environments += 1
+        return self._record.environments - 1
 
     @cached_property
     def _allowed_names(self) -> set[str]:
@@ -169,16 +199,25 @@ class PaddockEnvironment(BaseEnvironment):
         self._client = self._client or connect()
         self._record.download_limit += max(size.disk, size.defaults.disk) << 20
         self._check_task()
+        task, self._frozen = self.environment_name, self._recording()
+        volumes = await self._frozen.volumes(self._client, size.disk) if self._frozen else None
         if self._uses_compose:
-            self._lease, project = await compose.start(self._client, self._project(image, size), size, labels, force_build, self.environment_name)
+            self._lease, project = await compose.start(self._client, self._project(image, size), size, labels, force_build, task, volumes)
             self._containers.update(await project.up(network))
         else:
             source, env = image or Dockerfile(Tree(self.environment_dir)), self._startup_env()
             self._lease, self._containers[MAIN_SERVICE_NAME] = await single.start(
-                self._client, source, size, args=_IDLE, env=env, network=network, labels=labels, rebuild=force_build, task=self.environment_name
+                self._client, source, size, args=_IDLE, env=env, network=network, labels=labels, rebuild=force_build, task=task, volumes=volumes
             )
         await self._upload_environment_dir_after_start()
         await self.ensure_dirs(self._mount_targets(writable_only=True))
+
+    def _recording(self) -> Frozen | None:
+        """A separate verifier has downloads of its own, which the agent cannot get."""
+        if not isinstance(options := self.options, PaddockOptions):
+            return None
+        suffix = f".verifier{self._number}" if self._number else ""
+        return Frozen.of(options.record, options.replay, options.live or (), self.environment_name + suffix)
 
     def _check_task(self) -> None:
         """Refuses a task that asks for variables or files of this machine that it may not have."""
@@ -202,14 +241,21 @@ class PaddockEnvironment(BaseEnvironment):
     async def stop(self, delete: bool) -> None:
         client, lease, self._client, self._lease = self._client, self._lease, None, None
         self._containers.clear()
+        frozen, complete = self._frozen, lease is not None and all(command.done() for command in self._commands)
+        keep = not delete and not (frozen and frozen.records)  # Only the end of the sandbox frees its recording.
         try:
             if lease:
                 try:
                     await self._report(lease.box)
                 finally:
-                    await lease.end(keep=not delete)
-                if not delete:
+                    await lease.end(keep=keep)
+                if keep:
                     self.logger.warning("The sandbox %s remains until you delete it", lease.box.id)
+            if client and frozen:
+                try:
+                    await frozen.finish(client, complete and not self._record.failure)
+                except PaddockError as error:
+                    self._record.fail(error)
         finally:
             for command in self._commands:
                 command.cancel()
@@ -226,6 +272,9 @@ class PaddockEnvironment(BaseEnvironment):
         entry: dict[str, Any] = {"environment": self.session_id, "sandbox_id": box.id, "template_id": box.info.template_id}
         entry["blocked_connections"] = None
         self._record.sandboxes.append(entry)
+        if self._frozen:
+            await self._conclude_downloads(self._frozen, box)
+            entry["downloads"] = self._frozen.report(box)
         try:
             blocked, dropped = await asyncio.wait_for(blocked_connections(box), _PROBE_TIME if self._record.failure else None)
         except (PaddockError, TimeoutError) as error:
@@ -234,6 +283,39 @@ class PaddockEnvironment(BaseEnvironment):
         entry |= {"blocked_connections": blocked, "dropped_events": dropped}
         if blocked:
             self.logger.debug("The network policy of the sandbox %s blocked: %s", box.id, printable(", ".join(map(describe, blocked))))
+
+    async def _conclude_downloads(self, frozen: Frozen, box: AsyncSandbox) -> None:
+        """Fails the trial if its recording is at fault. For a verifier whose tests were not recognized, every miss counts."""
+        if self._tested or self._record.failure:
+            return
+        try:
+            await frozen.read_log(box)
+        except PaddockError as error:
+            self._record.fail(error)
+        files = [file for file in (self.trial_paths.reward_json_path, self.trial_paths.reward_text_path) if file.is_file()]
+        is_latest = self._number == self._record.environments - 1  # Otherwise the reward is that of a separate verifier.
+        if (doubt := frozen.doubt()) and is_latest and files and not _passed(files[0].read_text(errors="replace")):
+            self._record.fail(doubt)
+        elif frozen.records:
+            self._record.unrecorded = self._record.unrecorded or doubt
+
+    @asynccontextmanager
+    async def _judging_downloads(self, command: str) -> AsyncIterator[None]:
+        """If the command runs the tests, and they fail after a miss, this raises an error before Harbor reads their reward."""
+        if not (frozen := self._frozen) or _TEST_OUTPUT not in command:
+            yield
+            return
+        container, self._tested = self._container(), False
+        async with self._never_scored():
+            await frozen.begin_tests(container.box)
+        yield
+        async with self._never_scored():
+            await frozen.read_log(container.box)
+            self._tested = True
+            if doubt := frozen.doubt() or self._record.unrecorded:
+                reward = await container.run(Exec(["sh", "-c", _READ_REWARD], user="root"), _MAX_OUTPUT)
+                if not _passed(reward.stdout):
+                    raise doubt
 
     def _container(self, service: str | None = None) -> Container:
         if not self._containers:
@@ -254,7 +336,8 @@ class PaddockEnvironment(BaseEnvironment):
         self, command: str, cwd: str | None = None, env: dict[str, str] | None = None, timeout_sec: int | None = None, user: str | int | None = None
     ) -> ExecResult:
         cwd, user = cwd or self.task_env_config.workdir, self._resolve_user(user)
-        return await self._run(None, ["bash", "-c", command], cwd, self._merge_env(env), timeout_sec, user)
+        async with self._judging_downloads(command):
+            return await self._run(None, ["bash", "-c", command], cwd, self._merge_env(env), timeout_sec, user)
 
     async def service_exec(
         self,

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Literal, overload
 
 from inspect_ai.log import transcript
+from inspect_ai.scorer import Score, value_to_float
 from inspect_ai.util import (
     ComposeConfig,
     ExecResult,
@@ -34,6 +35,7 @@ from ._client import AsyncClient
 from ._errors import CommandTimeoutError, InvalidError, PaddockError, invalid, unavailable
 from ._evals import access, compose, plain, progress, single
 from ._evals.container import Container, Exec, NotStartedError
+from ._evals.frozen import Frozen
 from ._evals.lease import Lease, connect, policy
 from ._evals.outages import WatchedTransport
 from ._evals.project import Project
@@ -66,11 +68,35 @@ class _Sample:
 
     live: set["_Sample"] = set()
 
-    def __init__(self) -> None:
+    def __init__(self, frozen: Frozen | None) -> None:
+        self.frozen = frozen
+        self._complete = self._scoring = False
+        self._seen_events = 0
         self.client: AsyncClient = connect()
         self.lease: Lease | None = None
         self.failure: PaddockError | None = None  # It is kept, because a solver or a scorer may catch it.
         self.live.add(self)
+
+    async def before_command(self, box: AsyncSandbox) -> None:
+        """Tells the recording when a scorer runs its first command. Inspect announces that only in the transcript."""
+        if self.frozen and not self._scoring:
+            events = transcript().events[self._seen_events :]
+            self._seen_events += len(events)
+            self._scoring = any(event.event == "span_begin" and event.name == "scorers" for event in events)
+            if self._scoring:
+                await self.frozen.begin_tests(box)
+
+    async def _judge_downloads(self, frozen: Frozen, box: AsyncSandbox) -> None:
+        """Fails the sample if its recording is at fault, or if a miss may be why it has not got full scores."""
+        try:
+            await (frozen.read_log(box) if self._scoring else frozen.begin_tests(box))
+        except PaddockError as error:
+            self.failure = error
+            return
+        scores = _scores()
+        if not scores or any(not value_to_float()(score.value) >= 1 for score in scores):
+            self.failure = frozen.doubt()
+        self._complete = bool(scores) and not self.failure
 
     async def conclude(self, box: AsyncSandbox) -> None:
         """Adds the blocked connections to the transcript. If Paddock has failed the sample, it voids the scores and raises that failure."""
@@ -83,18 +109,26 @@ class _Sample:
             if out_of_time and not self.failure:
                 self.failure = error if isinstance(error, PaddockError) else unavailable("the sample ran out of time while Paddock did not answer")
         report: dict[str, Any] = {"sandbox_id": box.id, "template_id": box.info.template_id, "blocked_connections": blocked}
+        if self.frozen:
+            if not self.failure:
+                await self._judge_downloads(self.frozen, box)
+            report["downloads"] = self.frozen.report(box)
         transcript().info(report, source="paddock")
         if self.failure:
-            _void_scores()
+            for score in _scores():  # Inspect's metrics also count the scores of a sample with an error, unless they are NaN.
+                score.value = math.nan
             raise self.failure
 
     async def end(self, keep: bool = False) -> None:
         self.live.discard(self)
+        keep = keep and not (self.frozen and self.frozen.records)  # Only the end of the sandbox frees its recording.
         try:
             if self.lease:
                 await self.lease.end(keep=keep)
                 if keep:
                     print(f"The sandbox {self.lease.box.id} remains. Remove it with: inspect sandbox cleanup paddock {self.lease.box.id}")
+            if frozen := self.frozen:
+                await finish(lambda: frozen.finish(self.client, self._complete))
         finally:
             await finish(self.client.close)
 
@@ -107,14 +141,21 @@ def _out_of_time() -> bool:
     return any(limit.remaining is not None and limit.remaining <= 0 for limit in (limits.time, limits.working))
 
 
-def _void_scores() -> None:
-    """Marks the sample as unscored. Inspect's metrics also count the scores of a sample with an error, unless they are NaN."""
+def _scores() -> list[Score]:
+    """Returns the scores of the current sample."""
     with suppress(ImportError):  # This function is not public, and the sample gets its error without it.
         from inspect_ai.solver._task_state import sample_state
 
         state = sample_state()
-        for score in (state.scores or {}).values() if state else ():
-            score.value = math.nan
+        return list((state.scores or {}).values()) if state else []
+    return []
+
+
+def _recording(task_name: str, metadata: Mapping[str, object]) -> Frozen | None:
+    """Inspect passes no options to a backend, so they are variables. Each sample has downloads of its own."""
+    record, replay = (os.environ.get(f"PADDOCK_EVAL_{name}") or None for name in ("RECORD", "REPLAY"))
+    live = os.environ.get("PADDOCK_EVAL_LIVE", "").replace(",", " ").split()
+    return Frozen.of(record, replay, live, f"{task_name}.{metadata.get('__sample_id__', 'sample')}")
 
 
 @cache  # so that the samples' projects are equal
@@ -192,7 +233,7 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
         start = progress.Progress(log)
         try:
             with start.as_current():
-                return await cls._start(task_name, _project(config, metadata))
+                return await cls._start(task_name, _project(config, metadata), _recording(task_name, metadata))
         except asyncio.CancelledError:
             start.note(f"The start was stopped while it was waiting for {start.waits_for}")
             raise
@@ -200,9 +241,9 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
             transcript().info({"start": [*start.recent_lines]}, source="paddock")
 
     @classmethod
-    async def _start(cls, task_name: str, project: Project) -> dict[str, SandboxEnvironment]:
+    async def _start(cls, task_name: str, project: Project, frozen: Frozen | None) -> dict[str, SandboxEnvironment]:
         default = _default_service(project)
-        sample = _Sample()
+        sample = _Sample(frozen)
         containers: dict[str, Container] = {}
         try:
             if one := plain.recognize(project, Tree(Path.cwd(), _own_files(Path.cwd()), _DIGESTS)):
@@ -219,9 +260,12 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
                     cwd=one.cwd,
                     shm=one.shm,
                     task=task_name,
+                    volumes=await frozen.volumes(sample.client, one.size.disk) if frozen else None,
                 )
             else:
-                sample.lease, loaded = await compose.start(sample.client, project, plain.total_size(project), _LABELS, task=task_name)
+                size = plain.total_size(project)
+                volumes = await frozen.volumes(sample.client, size.disk) if frozen else None
+                sample.lease, loaded = await compose.start(sample.client, project, size, _LABELS, task=task_name, volumes=volumes)
                 containers.update(await loaded.up(policy(internet=_online(loaded.config)), allow_exits=True))
             environments: dict[str, SandboxEnvironment] = {}
             for name in dict.fromkeys([default, *containers]):
@@ -270,6 +314,7 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
         if self._sample.failure:
             raise self._sample.failure
         try:
+            await self._sample.before_command(self._container.box)
             return await self._container.run(command, max_output)
         except CommandTimeoutError as error:
             output = error.result.stdout + error.result.stderr

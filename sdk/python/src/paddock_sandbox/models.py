@@ -139,6 +139,17 @@ class DirectoryEntry:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Downloads:
+    """Says how a sandbox uses a recording. It allows no traffic: the network policy decides which domains the sandbox may ask for, and
+    the recording only changes where the responses come from."""
+
+    task: str
+    """Names the sandbox's part of the recording, which is all that it can get. It has the form of a volume's name. """
+    live: list[str] | None = None
+    """Lists the domains that are reached as usual and never stored, such as a model's. A domain with an injection rule is always live. """
+
+
+@dataclass(frozen=True, kw_only=True)
 class Durability:
     """Describes the copy of a sandbox, snapshot or volume in the object store, which survives the loss of its host."""
 
@@ -437,11 +448,14 @@ class NamedVolumeMount:
     name: str
     """The volume's name. """
     path: str
-    """Absolute path in the sandbox. """
+    """Absolute path in the sandbox; empty with `downloads`. """
     read_only: bool | None = None
     """Mounts a stored version, which never changes. Any number of sandboxes can do so, on any host, and none of them holds the volume. """
     version: str | None = None
     """Selects the version of a read-only mount; empty means the latest state. In a response it is the version that the sandbox sees. """
+    downloads: Downloads | None = None
+    """Makes the volume a recording of the sandbox's downloads, which the sandbox itself cannot see. A writable mount records, and a
+    read-only mount replays. A sandbox has at most one recording. """
 
 
 @dataclass(frozen=True, kw_only=True)

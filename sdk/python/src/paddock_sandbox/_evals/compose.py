@@ -5,7 +5,7 @@ import itertools
 import json
 import posixpath
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -35,6 +35,11 @@ trap 'exit 1' HUP INT TERM
 cat >"$DOCKER_CONFIG/config.json"
 [ ! -e services.json ] || {DOCKER} compose --ansi=never --file=services.json pull --quiet --policy=missing
 [ ! -e bases.json ] || {DOCKER} compose --ansi=never --file=bases.json pull --quiet --policy=missing --ignore-pull-failures || true
+"""
+
+# A recorded index of apt expires. The host gives the sandbox a setting that accepts it, and this passes that on to the containers that have apt.
+_OLD_INDEXES = f"""file=/etc/apt/apt.conf.d/99paddock-recording
+for container; do {DOCKER} cp --quiet $file "$container:$file"; done
 """
 
 # Each task's template is a copy of this one with the task's images, so it leaves out what Docker and its wrappers do not use.
@@ -149,6 +154,8 @@ class Compose:
             result = await self._run("up", "--detach", "--wait", "--no-build", "--pull=never", *awaited, timeout=_LONGEST_START)
             listed = [json.loads(line) for line in (await self._run("ps", "--all", "--format=json")).stdout.splitlines()]
             if not result.exit_code:
+                if any(mount.downloads for mount in self.box.info.named_volumes):
+                    await self.box.run(["/bin/sh", "-c", _OLD_INDEXES, "sh", *(container["ID"] for container in listed)], user="root")
                 return {container["Service"]: Service(self.box, container["ID"]) for container in listed}
             ended = {container["Service"] for container in listed if container["State"] == "exited" and not container["ExitCode"]}
             rest = sorted(set(self.config["services"]) - ended)
@@ -226,14 +233,20 @@ def _within(path: str, *directories: str) -> bool:
 
 
 async def start(
-    client: AsyncClient, project: Project, size: Size, labels: Mapping[str, str], rebuild: bool = False, task: str = ""
+    client: AsyncClient,
+    project: Project,
+    size: Size,
+    labels: Mapping[str, str],
+    rebuild: bool = False,
+    task: str = "",
+    volumes: Sequence[models.NamedVolumeMount] | None = None,
 ) -> tuple[Lease, Compose]:
     """Returns a sandbox that is ready for `Compose.up`. It has room for Docker and for services without a size, beyond `size`."""
     await asyncio.to_thread(lambda: project.sources)  # This refuses what the task may not have, before any sandbox exists.
     try:
         template = await _provide(client, project, size, labels, rebuild, task)
         cpu, memory = size.cpu + 1, size.memory + 2 * GIB
-        lease = await Lease.create(client, template, cpu=cpu, memory=memory, disk=size.disk, network=policy(), labels=labels)
+        lease = await Lease.create(client, template, cpu=cpu, memory=memory, disk=size.disk, network=policy(), labels=labels, volumes=volumes)
     except AuthError as error:
         error.message = f"a task with services needs Docker in its sandbox: {error.message}"
         raise

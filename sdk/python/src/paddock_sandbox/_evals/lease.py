@@ -109,6 +109,7 @@ class Lease:
         cwd: str | None = None,
         shm: str | None = None,
         driver: str | None = None,
+        volumes: Sequence[models.NamedVolumeMount] | None = None,
     ) -> "Lease":
         """A sandbox that `builds` a template has that name."""
         wanted = f"a sandbox of the template {template} with {cpu:g} CPUs, {memory} MiB of memory and {disk} MiB of disk"
@@ -131,6 +132,7 @@ class Lease:
                 args=args,
                 cwd=cwd,
                 driver=driver,
+                volumes=volumes,
             )
         finally:
             explainer.cancel()

@@ -27,6 +27,9 @@ class Record:
         self.failure: BaseException | None = None
         self.sandboxes: list[Json] = []
         self.download_limit = 0
+        self.environments = 0
+        self.unrecorded: PaddockError | None = None
+        """What an earlier sandbox of a recording trial could not download. It becomes the failure unless the tests pass."""
 
     @classmethod
     def of(cls, trial: object) -> "Record":

@@ -54,6 +54,7 @@ async def start(
     shm: str | None = None,
     rebuild: bool = False,
     task: str = "",
+    volumes: Sequence[models.NamedVolumeMount] | None = None,
 ) -> tuple[Lease, Single]:
     """`args` replace the image's CMD, and follow its ENTRYPOINT."""
     if isinstance(source, str):
@@ -77,6 +78,7 @@ async def start(
         cwd=cwd or planned.get("working_dir") or "/",  # Without a WORKDIR, Docker's commands start in /, and Paddock's in the home directory.
         shm=shm,
         driver=size.defaults.driver,
+        volumes=volumes,
     )
     container = Single(lease.box, size.stated_memory is not None, size.stated_disk is not None)
     try:

@@ -46,7 +46,9 @@ export function OverviewTab({ sandbox, usage }: { sandbox: Sandbox; usage: Usage
               ['Start command', sandbox.start_exit && <StartExit exit={sandbox.start_exit} />],
               [
                 'Volumes',
-                sandbox.named_volumes?.map(({ name, path, version }) => `${name} at ${path}${version ? ` (read-only, ${version})` : ''}`).join(', '),
+                sandbox.named_volumes
+                  ?.map(({ name, path, version }) => `${name} ${path ? `at ${path}` : 'as a recording'}${version ? ` (read-only, ${version})` : ''}`)
+                  .join(', '),
               ],
               ['Used by', runOf(sandbox) && <RunLink sandbox={sandbox} />],
               ['Labels', Object.keys(labels).length > 0 && <Labels labels={labels} />],

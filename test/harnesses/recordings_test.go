@@ -1,0 +1,150 @@
+package harnesses_test
+
+import (
+	"cmp"
+	"compress/gzip"
+	"crypto/rand"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"github.com/paddock-dev/paddock/test/cluster"
+	egress "github.com/paddock-dev/paddock/test/egress/rig"
+	"github.com/paddock-dev/paddock/test/harnesses/rig"
+	"github.com/paddock-dev/paddock/test/ociimage"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+const mirrorURL = "https://mirror." + egress.Domain
+
+// downloading returns a task whose solution and tests each download a file, and which passes if both get the same.
+func downloading(solved, tested string) task {
+	return task{
+		config:   "[environment]\ndocker_image = \"IMAGE\"",
+		solution: "curl -fo /tmp/answer " + mirrorURL + "/" + solved,
+		check:    "curl -X POST " + mirrorURL + "/audit\ncurl -fo /tmp/wanted " + mirrorURL + "/" + tested + "\ncmp /tmp/answer /tmp/wanted",
+	}
+}
+
+// startForRecordings starts a server with the template base. sizes are the defaults of its trials.
+func startForRecordings(t *testing.T, o cluster.Options, sizes ...string) backend {
+	o.Defaults = true
+	c := cluster.Start(t, o)
+	b := backend{server: server{c, c.Registry + "/tasks:latest"}, env: []string{
+		installSDK(t), "PADDOCK_ADDRESS=http://" + c.Getenv("PADDOCK_MASTER_LISTEN"), "PADDOCK_API_KEY=" + c.APIKey,
+	}}
+	for _, size := range append(sizes, "CPUS=0.5") {
+		b.env = append(b.env, "PADDOCK_EVAL_DEFAULT_"+size)
+	}
+	root := ociimage.File(service.Downloaded(t, "harness-image.sh"))
+	c.Check(ociimage.Push(t.Context(), b.image, root, gzip.NoCompression, v1.Config{Env: []string{rig.Path}}))
+	c.AddTemplate("base", b.image, "--writable-layer-size", "64Mi")
+	return b
+}
+
+func TestRecordings(t *testing.T) {
+	needHarnesses(t)
+	var requests atomic.Int64
+	internet := egress.NewInternet(t)
+	internet.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if requests.Add(1); r.URL.Path == "/outage" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		fmt.Fprint(w, rand.Text()) // No two responses are equal, unless they are recorded.
+	}))
+	b := startForRecordings(t, cluster.Options{Env: internet.Env}, "MEMORY_MB=256", "STORAGE_MB=64")
+	c := b.Cluster
+
+	t.Run("inspect", func(t *testing.T) {
+		c.For(t).Must("volume", "create", "samples", "--size", "32Mi")
+		script, err := filepath.Abs("with_inspect_recording.py")
+		c.For(t).Check(err)
+		check(t, b.onPaddock(t, t.TempDir(), "common", "python", script, b.image, mirrorURL))
+	})
+	t.Run("harbor", func(t *testing.T) {
+		c.For(t).Must("volume", "create", "tasks", "--size", "32Mi")
+		run := func(option string, tasks map[string]task) (dir string, _ map[string]trial) {
+			dir = b.writeTasks(t, tasks)
+			check(t, b.onPaddock(t, dir, "common", "harbor", append(oracleArgs(harborBackend, "4"), "--yes", "--ek", option)...))
+			return dir, b.readTrials(t, dir, tasks)
+		}
+		wantError := func(got trial, part string) {
+			t.Helper()
+			if len(got.Verifier.Rewards) > 0 || !strings.Contains(got.Exception.Message, part) {
+				t.Errorf("rewards %v and the exception %v, want only an error with %q", got.Verifier.Rewards, got.Exception, part)
+			}
+		}
+		_, got := run("record=tasks", map[string]task{
+			"same": downloading("a", "a"), "agent": downloading("b", "b"), "tests": downloading("c", "c"), "outage": downloading("outage", "d"),
+		})
+		for _, name := range []string{"same", "agent", "tests"} {
+			got[name].expect(t, name, 1)
+		}
+		wantError(got["outage"], mirrorURL+"/outage")
+
+		recorded := requests.Load()
+		internet.CutOff()
+		dir, got := run("replay=tasks", map[string]task{
+			"same": downloading("a", "a"), "agent": downloading("a", "b"), "tests": downloading("c", "new"), "outage": downloading("outage", "d"),
+		})
+		got["same"].expect(t, "same", 1)
+		got["agent"].expect(t, "agent", 0) // It asked for the file of another task.
+		wantError(got["tests"], mirrorURL+"/new")
+		wantError(got["outage"], "does not have this task")
+		reports, err := filepath.Glob(dir + "/jobs/*/agent__*/paddock.json")
+		c.For(t).Check(err)
+		if report, err := os.ReadFile(reports[0]); !strings.Contains(string(report), mirrorURL+`/a"`) || requests.Load() != recorded {
+			t.Errorf("after %d requests to the mirror, the agent's report is %s (%v)", requests.Load()-recorded, report, err)
+		}
+	})
+	if volumes := c.Must("volume", "list"); strings.Contains(volumes, ".part-") {
+		t.Errorf("volumes of single trials are left:\n%s", volumes)
+	}
+	b.checkNoSandboxes(t)
+}
+
+// Trials that install real packages score the same on two hosts that cannot reach the mirror.
+func TestManyReplayedTrials(t *testing.T) {
+	needHarnesses(t)
+	trials, err := strconv.Atoi(cmp.Or(os.Getenv("TEST_TRIALS"), "200"))
+	if err != nil || trials < 4 {
+		t.Fatal("TEST_TRIALS must be a number of at least 4")
+	}
+	internet := egress.NewInternet(t)
+	internet.Serve(internet.Packages())
+	b := startForRecordings(t, cluster.Options{Hosts: 2, Env: internet.Env}, "MEMORY_MB=768", "STORAGE_MB=512")
+	b.Must("volume", "create", "tasks", "--size", "128Mi")
+	solved := task{config: downloading("", "").config, solution: "touch /solved", check: egress.InstallPackages + "test -e /solved"}
+	unsolved := solved
+	unsolved.solution = "true"
+	scores := map[string]float64{"solved": 1, "unsolved": 0}
+	run := func(attempts int, option string) {
+		dir := b.writeTasks(t, map[string]task{"solved": solved, "unsolved": unsolved})
+		check(t, b.onPaddock(t, dir, "common", "harbor", append(oracleArgs(harborBackend, "2"), "--yes", "-k", strconv.Itoa(attempts), "--ek", option)...))
+		for name, score := range scores {
+			results, err := filepath.Glob(filepath.Join(dir, "jobs", "*", name+"__*"))
+			if err != nil || len(results) != attempts {
+				t.Fatalf("%s has %d trials (%v)", name, len(results), err)
+			}
+			for _, result := range results {
+				b.readTrial(t, result).expect(t, name, score)
+			}
+		}
+	}
+	run(1, "record=tasks")
+	internet.CutOff()
+	hosts, err := b.Master.ListHosts(t.Context())
+	b.Check(err)
+	for _, other := range hosts { // Each host runs half of the trials.
+		b.Must("host", "cordon", other.NodeID)
+		run(trials/4, "replay=tasks")
+		b.Must("host", "uncordon", other.NodeID)
+	}
+}
