@@ -59,13 +59,18 @@ func script(t *testing.T, name string) string {
 
 // TestClients runs each case of the scripts in testdata.
 func TestClients(t *testing.T) {
-	w := newWorld(t, cluster.Options{})
+	for _, driver := range []string{"runsc", "oci"} {
+		t.Run(driver, func(t *testing.T) { testClients(t, newWorld(t, cluster.Options{Driver: driver})) })
+	}
+}
+
+func testClients(t *testing.T, w world) {
 	w.Must("tpl", "create-from-image", "--image", w.entry, "--alias", "app", "--cpu", "200m", "--memory", "192Mi")
 	d := dockerrig.Serve(t, w.Cluster, append([]string{"--pull", w.image, "--ignore-cap", "SYS_ADMIN"}, small...)...)
 	cases, err := d.Command("bash", script(t, "cli.sh"), "list").Output()
 	testkit.Must(t, err)
 	for name := range strings.FieldsSeq(string(cases)) {
-		t.Run("cli/"+name, func(t *testing.T) { w.run(t, d.Command("bash", script(t, "cli.sh"), name)) })
+		t.Run(name, func(t *testing.T) { w.run(t, d.Command("bash", script(t, "cli.sh"), name)) })
 	}
 	t.Run("python", func(t *testing.T) { w.run(t, d.Python(script(t, "library.py"))) })
 	w.Eventually("the removal of all containers", func() bool { return d.Must("ps", "-aq") == "" })

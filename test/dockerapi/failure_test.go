@@ -65,6 +65,7 @@ func TestSessions(t *testing.T) {
 		"two servers":       testTwoServers,
 		"restarts":          testRestarts,
 		"a full quota":      testFullQuota,
+		"a client gives up": testClientGivesUp,
 		"renewal":           testRenewal,
 		"the command's end": testCommandsEnd,
 	} {
@@ -191,4 +192,25 @@ func testRenewal(t *testing.T, w world) {
 	w.Eventually("a later expiry", func() bool { return w.sandboxOf(t, "kept").EndAt > before })
 	later.Must("exec", "kept", "true")
 	later.Must("rm", "--force", "kept")
+}
+
+// A harness that times out during an outage would otherwise blame its own command.
+func testClientGivesUp(t *testing.T, w world) {
+	harness := start(t, dockerrig.Wrap(t, w.Cluster, small, "sh", "-c", `
+		docker run -d --name hasty "$0" sleep 1000 >/dev/null && echo started
+		read -r outage
+		timeout -s KILL 5 docker exec hasty true
+		echo timed out
+		read -r recovered
+		docker exec hasty true || docker rm hasty`, w.image))
+	w.Process("master").Kill()
+	_, err := io.WriteString(harness.input, "\n")
+	testkit.Must(t, err)
+	_, err = harness.output.ReadString('\n')
+	testkit.Must(t, err)
+	w.WaitStarted(w.Launch("master"))
+	w.WaitReady()
+	if out, status := harness.finish(t); out != "hasty\n" || status != 125 {
+		t.Errorf("status %d, output %q, errors:\n%s", status, out, harness.stderr)
+	}
 }

@@ -132,7 +132,7 @@ var masterRoutes = map[string]probe{
 	"POST /cube/template/build":                  {writeOwn, `{"build":{"dockerfile":"FROM 127.0.0.1:1/none:1"},"alias":"ALIAS"}`},
 	"POST /cube/template/from-image":             {writeOwn, `{"source_image_ref":"127.0.0.1:1/none:1","alias":"ALIAS"}`},
 	"POST /cube/template":                        {write, `{"containers":[{"image":{"image":"ARTIFACT"}}]}`},
-	"POST /cube/template/pull":                   {writeOwn, `{"image":"127.0.0.1:1/none:1"}`},
+	"POST /cube/template/pull":                   {writeOwn, `{"image":"/refused/before/any/lookup"}`},
 	"GET /cube/template/pull":                    {writeOwn, "?image=127.0.0.1:1/none:1"},
 	"POST /cube/template/redo":                   {write, templateBody},
 	"POST /cube/template/jobs/{job_id}/cancel":   {write, ""},

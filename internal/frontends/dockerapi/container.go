@@ -154,6 +154,14 @@ func (c *container) lose(cause error) (err error) {
 	return err
 }
 
+// failIfAbandoned fails the container if the client of a call has given up while Paddock could not reach the
+// sandbox. That client would take the outage for a timeout of its own command.
+func (c *container) failIfAbandoned(r request) {
+	if r.Context().Err() != nil && c.guest.down.Load() {
+		_ = c.lose(fault.New(fault.GuestUnreachable, "a client gave up while its sandbox was unreachable")) // later calls report it
+	}
+}
+
 // forget records that the container's sandbox is gone, at a client's request.
 func (c *container) forget() {
 	c.s.mu.Lock()

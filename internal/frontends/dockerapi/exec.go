@@ -192,11 +192,15 @@ func (e *execution) serveStart(w http.ResponseWriter, r request) error {
 	x := &execClient{w: w, r: r, detach: body.Detach, terminal: body.Tty, begun: make(chan struct{})}
 	ended := make(chan error, 1)
 	go func() { ended <- e.serve(x, e.request(body.ConsoleSize)) }()
-	select {
-	case <-x.begun:
-		return nil // The status is 200, unless the connection was hijacked.
-	case err := <-ended:
-		return err
+	for left := r.Context().Done(); ; left = nil {
+		select {
+		case <-x.begun:
+			return nil // The status is 200, unless the connection was hijacked.
+		case err := <-ended:
+			return err
+		case <-left:
+			e.c.failIfAbandoned(r)
+		}
 	}
 }
 
@@ -253,8 +257,8 @@ func (e *execution) run(x *execClient, req client.ExecRequest) (int, error) {
 	case err == nil:
 		return exit.Code, nil
 	case x.hasBegun():
-	case errors.Is(err, fault.CommandNotFound):
-		return containerlink.ExitNotFound, startError(startFailure(req.Command[0], containerlink.ExitNotFound, err.Error()))
+	case errors.Is(err, fault.CommandNotFound): // Docker 26 gives an exec 126 for every failure to start.
+		return containerlink.ExitDenied, startError(startFailure(req.Command[0], containerlink.ExitNotFound, err.Error()))
 	case errors.Is(err, fault.InvalidInput):
 		return containerlink.ExitDenied, startError(startFailure(req.Command[0], containerlink.ExitFailed, err.Error()))
 	case errors.Is(err, fault.StateConflict):

@@ -33,6 +33,7 @@ type guest struct {
 	sandboxID string
 	token     string
 	transport *http.Transport
+	down      atomic.Bool // a call is being repeated, and none has reached the sandbox since
 }
 
 // newGuest returns a guest whose connections close when ctx ends.
@@ -101,7 +102,10 @@ func (g *guest) exchange(ctx context.Context, method, path string, body *io.Sect
 	var failedAt time.Time
 	for delays := backoff.New(5*time.Millisecond, time.Second); ; {
 		var connectedAt atomic.Pointer[time.Time]
-		traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connectedAt.Store(new(time.Now())) }})
+		traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
+			connectedAt.Store(new(time.Now()))
+			g.down.Store(false)
+		}})
 		err := g.attempt(traced, method, path, body, receive)
 		if err == nil || ctx.Err() != nil {
 			return err
@@ -111,6 +115,9 @@ func (g *guest) exchange(ctx context.Context, method, path string, body *io.Sect
 			delays.Reset()
 		}
 		again, err := g.diagnose(ctx, err)
+		if again {
+			g.down.Store(true)
+		}
 		if !again || time.Since(failedAt) >= patience || delays.Wait(ctx) != nil {
 			return err
 		}

@@ -53,6 +53,7 @@ func (s *Server) inspectContainer(w http.ResponseWriter, r request) error {
 	}
 	state, err := c.refresh(r.Context())
 	if err != nil {
+		c.failIfAbandoned(r) // `docker exec` begins with an inspection.
 		return err
 	}
 	command, host := c.Config.command(), c.Host

@@ -152,7 +152,7 @@ case_exec() {
 	sleeper box -e A=1 -w /tmp
 	expect 4 '1 2 /tmp root' docker exec -e B=2 box sh -c 'echo $A $B $PWD $(id -un); exit 4'
 	expect 0 '/work ann' docker exec -u ann -w /work box sh -c 'echo $PWD $(id -un)'
-	expect 127 '*executable file not found*' docker exec box absent
+	expect 126 '*executable file not found*' docker exec box absent
 	expect 126 '*/nowhere*' docker exec -w /nowhere box true
 	expect 143 '' docker exec box sh -c 'kill $$'
 	expect 0 '' docker exec -d box sh -c 'sleep 0.2; touch /detached'
