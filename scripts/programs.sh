@@ -313,9 +313,11 @@ from_conda() {
 	echo "$*" >"$dir/installed"
 }
 
-# provide_site_generator puts Zensical into .tools/docs.
+# provide_site_generator puts Zensical into .tools/docs, and Mermaid, which draws the diagrams, into .tools/diagrams.
 provide_site_generator() {
 	local dir=$TOOLS/docs pins=$ROOT/tools/docs/requirements.txt
+	provide_node
+	modules tools/docs diagrams
 	! cmp -s "$pins" "$dir/installed" || return 0
 	provide_pip
 	rm -rf "$dir"

@@ -21,18 +21,9 @@ type backend struct {
 }
 
 func startBackend(t *testing.T, images map[string]string) backend {
-	sdk := installSDK(t)
+	sdk := service.PythonSDK(t)
 	c, env := rig.Start(t, images)
 	return backend{server{c, rig.Registry + "/tasks:latest"}, images, append(env, sdk)}
-}
-
-// installSDK unpacks the SDK's wheel, and returns the variable with which Python finds it.
-func installSDK(t *testing.T) string {
-	dir := t.TempDir()
-	check(t, exec.CommandContext(t.Context(), service.Tool("..", "scripts", "python-wheel.sh"), dir, "0.0.0"))
-	wheel := dir + "/paddock_sandbox-0.0.0-py3-none-any.whl"
-	check(t, exec.CommandContext(t.Context(), service.Tool("harnesses", "python", "bin", "python"), "-m", "zipfile", "-e", wheel, dir+"/site"))
-	return "PYTHONPATH=" + dir + "/site"
 }
 
 func check(t *testing.T, cmd *exec.Cmd) {

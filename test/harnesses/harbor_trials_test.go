@@ -17,7 +17,7 @@ func startWithoutDocker(t *testing.T) backend {
 	needHarnesses(t)
 	s := start(t, "PADDOCK_RESOLV_CONF="+serveName(t, "allowed.test."))
 	path := "PATH=" + s.Bin + ":/usr/bin:/bin" // An interactive start uses the CLI.
-	return backend{server: s, env: []string{installSDK(t), path, "PADDOCK_DATA_DIR=" + s.DataDir, "PYTHONDONTWRITEBYTECODE=1"}}
+	return backend{server: s, env: []string{service.PythonSDK(t), path, "PADDOCK_DATA_DIR=" + s.DataDir, "PYTHONDONTWRITEBYTECODE=1"}}
 }
 
 // serveName runs a name server on loopback, and returns the path of a resolv.conf that names it.

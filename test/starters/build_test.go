@@ -27,7 +27,7 @@ func TestStarters(t *testing.T) {
 		if n := strings.Count(out+log, "\n"); n > 25 {
 			t.Errorf("the example printed %d lines", n)
 		}
-		if !strings.Contains(out, "42\n") || !strings.Contains(out, "\nhello\n") {
+		if !strings.HasSuffix(out, "42\n") {
 			t.Errorf("the example printed:\n%s", out)
 		}
 	}) {
@@ -75,7 +75,7 @@ func firstExample(t *testing.T, document string) string {
 		t.Fatal(err)
 	}
 	for _, block := range shellBlock.FindAllStringSubmatch(string(text), -1) {
-		if strings.Contains(block[1], "sandbox create") {
+		if strings.Contains(block[1], "sandbox create") || strings.Contains(block[1], "sandbox run") {
 			if !strings.Contains(block[1], "paddock tpl starter base") {
 				break
 			}

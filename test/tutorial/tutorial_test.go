@@ -1,11 +1,10 @@
-// Package tutorial_test runs the commands of docs/tutorial.md and the programs in examples.
+// Package tutorial_test runs the programs in examples. The tutorial itself runs in test/manual.
 package tutorial_test
 
 import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -16,19 +15,12 @@ import (
 
 const repository = "../.."
 
-func TestTutorialAndExamples(t *testing.T) {
+func TestExamples(t *testing.T) {
 	tier.Slice(t)
 	c := cluster.Start(t, cluster.Options{Defaults: true, Env: []string{
-		"DEBIAN_MIRROR=" + service.DebianMirror(t), "DEBIAN_SECURITY_MIRROR=none", "XDG_CACHE_HOME=" + service.AgentCache(t),
+		"DEBIAN_MIRROR=" + service.DebianMirror(t), "DEBIAN_SECURITY_MIRROR=none",
 	}})
-	c.Mock.Provider, c.Mock.Next = "openai", func(results []string) string {
-		if len(results) == 0 {
-			return "@@run sed -i s/-/+/ calc.py && python3 test.py@@"
-		}
-		return "@@say Fixed.@@"
-	}
 	home := t.TempDir()
-	c.Check(os.WriteFile(filepath.Join(home, "key.txt"), []byte(c.ModelKey+"\n"), 0o600))
 	shell := func(script string, want ...string) {
 		t.Helper()
 		paddock := c.Command()
@@ -43,14 +35,8 @@ func TestTutorialAndExamples(t *testing.T) {
 		}
 	}
 
-	var script strings.Builder
-	for _, block := range blocks(t, "sh") {
-		if block != "make up\n" && !strings.Contains(block, "pip install") { // these need the network
-			script.WriteString(strings.Replace(block, "--provider openai", "--provider openai --url "+c.ModelURL, 1))
-		}
-	}
 	const answer = "The answer is 42"
-	shell(script.String(), "hello", answer, "+def add(a, b): return a + b", "passed")
+	shell(`paddock tpl starter base; eval "$(paddock env)"; python3 examples/python/main.py`, answer)
 
 	shell(`eval "$(paddock env)"; cp -r examples/javascript ~; cd ~/javascript
 		[ "$(jq .dependencies.e2b package.json)" = "$(jq .version "$SDK/package.json")" ]
@@ -60,21 +46,6 @@ func TestTutorialAndExamples(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	shell(`eval "$(paddock env)"; PADDOCK_ADDRESS=http://$PADDOCK_MASTER_LISTEN ~/example`, answer)
-}
-
-func TestTutorialQuotesTheExample(t *testing.T) {
-	words := func(s string) string { return strings.Join(strings.Fields(s), " ") }
-	if quoted := blocks(t, "python"); len(quoted) != 1 || !strings.Contains(words(read(t, "examples/python/main.py")), words(quoted[0])) {
-		t.Errorf("the tutorial's program is not the example: %q", quoted)
-	}
-}
-
-// blocks returns the tutorial's code blocks in a language.
-func blocks(t *testing.T, language string) (all []string) {
-	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(read(t, "docs/tutorial.md"), -1) {
-		all = append(all, m[1])
-	}
-	return all
 }
 
 func read(t *testing.T, name string) string {

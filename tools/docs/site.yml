@@ -1,14 +1,15 @@
-# Zensical's settings. stage.py adds the navigation from docs/README.md.
+# Zensical's settings. stage.py adds the navigation from the three index pages.
 site_name: Paddock
 docs_dir: source
 site_dir: site
 use_directory_urls: false
+extra_javascript: [mermaid.js]
 validation:
   invalid_links: true
   invalid_link_anchors: true
 theme:
   font: false
-  features: [content.code.copy, navigation.footer, search.highlight]
+  features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight]
   palette:
     - {media: "(prefers-color-scheme: light)", scheme: default}
     - {media: "(prefers-color-scheme: dark)", scheme: slate}

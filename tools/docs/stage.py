@@ -11,6 +11,7 @@ import shutil
 import sys
 from pathlib import Path
 
+INDEXES = {"Guides": "docs/README.md", "Reference": "docs/reference/README.md", "Contributing": "docs/development.md"}
 # Code is matched first, so that nothing inside it is taken for a link.
 CODE_OR_LINK = re.compile(r'(?ms)^ *```.*?^ *```|`[^`\n]*`|(\]\(|<img src=")([^)"#:\s]+)(?=[)"#\s])')
 INDEX_ENTRY = re.compile(r"- \[(.+?)\]\((.+?)\)")
@@ -34,6 +35,7 @@ class Project:
         self.root = root
         self.source = source
         self.files: set[Path] = set()
+        self.listed: set[Path] = set()
         self.errors: list[str] = []
 
     def add(self, path: Path) -> None:
@@ -61,27 +63,31 @@ class Project:
             self.add(target)
         return link
 
-    def navigation(self) -> list[object]:
-        """Returns the sections of the index, and reports the pages that it lacks."""
-        docs = self.root / "docs"
-        index = docs / "README.md"
-        sections: list[object] = [{"Overview": "README.md"}, {"All pages": "docs/README.md"}]
-        entries = sections
-        listed = {index}
+    def sections(self, index: Path) -> list[object]:
+        """Returns the navigation of an index page, which has a section for each heading that is followed by a list of links."""
+        self.add(index)
+        self.listed.add(index)
+        sections: dict[str, list[object]] = {}
+        heading = ""
         for line in index.read_text().splitlines():
             if line.startswith("## "):
-                entries = []
-                sections.append({line[3:]: entries})
+                heading = line[3:]
             elif entry := INDEX_ENTRY.match(line):
-                page = (docs / self.follow(index, entry[2])).resolve()
-                listed.add(page)
-                entries.append({entry[1]: str(page.relative_to(self.root))})
-        for page in docs.rglob("*.md"):
-            has_own_index = page.parent != docs and page.with_name("README.md") in listed
-            if page not in (self.files if has_own_index else listed):
-                missing_from = page.with_name("README.md") if has_own_index else index
-                self.errors.append(f"{page.relative_to(self.root)}: add it to {missing_from.relative_to(self.root)}")
-        return sections
+                page = (index.parent / self.follow(index, entry[2])).resolve()
+                self.listed.add(page)
+                sections.setdefault(heading, []).append({entry[1]: str(page.relative_to(self.root))})
+        return [{"Index": str(index.relative_to(self.root))}, *({name: pages} for name, pages in sections.items())]
+
+    def navigation(self) -> list[object]:
+        """Returns a tab for the README and one for each index, and reports the pages that no index lists."""
+        tabs: list[object] = [{"Overview": "README.md"}]
+        tabs += [{title: self.sections(self.root / index)} for title, index in INDEXES.items()]
+        for page in (self.root / "docs").rglob("*.md"):
+            # The design decisions and the state machines are reached from the pages of their directories.
+            reached = self.files if page.parent.name in ("adr", "machines") else self.listed
+            if page not in reached:
+                self.errors.append(f"{page.relative_to(self.root)}: add it to one of {', '.join(INDEXES.values())}")
+        return tabs
 
 
 def main() -> None:

@@ -19,6 +19,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,18 +51,22 @@ type Internet struct {
 	TLS *tls.Config
 	// Env has the settings with which Paddock's hosts use the name server and trust CAFile.
 	Env []string
+	// ResolvConf is the path of a resolv.conf that names the name server.
+	ResolvConf string
 
-	tb testing.TB
-	ns netns.NsHandle
+	domains []string
+	tb      testing.TB
+	ns      netns.NsHandle
 }
 
-// NewInternet returns an Internet without servers, which ends with the test.
-func NewInternet(tb testing.TB) *Internet {
+// NewInternet returns an Internet without servers, which ends with the test. It has Domain and any further domains.
+func NewInternet(tb testing.TB, further ...string) *Internet {
 	tb.Helper()
 	ca := service.NewCertificate(tb)
-	in := &Internet{tb: tb, CAFile: ca.File, TLS: ca.TLS.Clone()}
+	in := &Internet{tb: tb, CAFile: ca.File, TLS: ca.TLS.Clone(), domains: append(further, Domain)}
 	in.TLS.Certificates = []tls.Certificate{in.issue(ca.TLS.Certificates[0])}
-	in.Env = []string{"PADDOCK_RESOLV_CONF=" + in.serveNames(), "PADDOCK_EGRESS_CA_FILE=" + ca.File}
+	in.ResolvConf = in.serveNames()
+	in.Env = []string{"PADDOCK_RESOLV_CONF=" + in.ResolvConf, "PADDOCK_EGRESS_CA_FILE=" + ca.File}
 	in.check(elsewhere(func() (err error) { in.ns, err = netns.New(); return err }))
 	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: link}, PeerName: link, PeerNamespace: netlink.NsFd(in.ns)}
 	in.check(netlink.LinkAdd(veth))
@@ -125,8 +130,12 @@ func (in *Internet) Serve(handler http.Handler) {
 func (in *Internet) issue(ca tls.Certificate) tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	in.check(err)
+	var names []string
+	for _, domain := range in.domains {
+		names = append(names, "*."+domain)
+	}
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
-		Subject: pkix.Name{CommonName: Domain}, DNSNames: []string{"*." + Domain}, IPAddresses: []net.IP{net.ParseIP(Address), net.ParseIP(OtherAddress)},
+		Subject: pkix.Name{CommonName: Domain}, DNSNames: names, IPAddresses: []net.IP{net.ParseIP(Address), net.ParseIP(OtherAddress)},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: ca.Leaf.NotAfter,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}, ca.Leaf, key.Public(), ca.PrivateKey)
@@ -142,7 +151,8 @@ func (in *Internet) serveNames() (path string) {
 	answer := dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
 		reply := new(dns.Msg).SetReply(query)
 		reply.RecursionAvailable = true
-		if q := query.Question[0]; !strings.HasSuffix(q.Name, "."+Domain+".") {
+		q := query.Question[0]
+		if !slices.ContainsFunc(in.domains, func(domain string) bool { return strings.HasSuffix(q.Name, "."+domain+".") }) {
 			reply.Rcode = dns.RcodeNameError
 		} else if q.Qtype == dns.TypeA {
 			reply.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 3600}, A: net.ParseIP(Address)}}
