@@ -1,5 +1,5 @@
 // Package everyday_test runs Debian's programs under gVisor and in microVMs with Paddock's default settings. It is the
-// evidence for docs/guides/tools.md.
+// evidence for docs/reference/gvisor-tools.md.
 package everyday_test
 
 import (

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-const guide = "docs/guides/tools.md"
+const guide = "docs/reference/gvisor-tools.md"
 
 // difference is a way in which gVisor is known to differ from Linux.
 type difference struct {

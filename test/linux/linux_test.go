@@ -1,5 +1,5 @@
 // Package linux_test runs the same programs under gVisor and under the oci driver, which has the host's Linux kernel,
-// and fails on each difference that docs/guides/tools.md does not list.
+// and fails on each difference that docs/reference/gvisor-tools.md does not list.
 package linux_test
 
 import (
