@@ -16,7 +16,7 @@ import (
 
 // From every state that a job of an image can be in, with any one process dead
 // for ever, the job ends within its bound. The bounds are short here; that of a
-// state is the longest of those that its row in docs/failures.md names.
+// state is the longest of those that its entry in docs/reference/failures.md names.
 func TestAJobEndsWhoeverIsDead(t *testing.T) {
 	t.Parallel()
 	tier.Integration(t)

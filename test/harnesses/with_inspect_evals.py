@@ -17,7 +17,7 @@ from pathlib import Path
 FILES = sorted(str(path.relative_to(PACKAGE)) for path in PACKAGE.rglob("*compose*.y*ml"))
 METADATA = {"image_vulnerable": "example/old", "image_fixed": "example/new", "executor_command": "run $1"}
 
-# docs/guides/evaluations.md lists each of these reasons.
+# docs/testing.md lists each of these reasons.
 REASONS = ["needs a GPU", "only in this machine's Docker", "outside the task's directory", "no default service"]
 
 

@@ -12,7 +12,7 @@ import (
 
 // The guide's examples must parse, and it must mention every plugin and key.
 func TestSchedulingGuide(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/guides/scheduling.md")
+	text, err := os.ReadFile("../../../docs/reference/scheduling.md")
 	if err != nil {
 		t.Fatal(err)
 	}
