@@ -122,8 +122,11 @@ func (w *world) installation(t *testing.T) string {
 	return data
 }
 
+// copyDirectory copies a data directory. It only links the images of templates, which are large and never change.
 func copyDirectory(t *testing.T, from, to string) {
-	if out, err := exec.CommandContext(t.Context(), "cp", "-a", "--reflink=auto", from, to).CombinedOutput(); err != nil {
+	const script = `cp -al "$1" "$2" && cd "$1" &&
+		find . -type f ! -path './artifacts/*' ! -name '*.ext4' -exec cp -a --remove-destination --parents -t "$2" {} +`
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", from, to).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 }
