@@ -24,9 +24,10 @@ func BackupCommand(a *cli.App) *cobra.Command {
 sandboxes, snapshots and volumes in a new file, or with "-" on standard output. Paddock may be
 running. Use the server's configuration, environment and user.
 
-All that it saves of a sandbox is from one moment. An awake idle-pause sandbox without writable
-volumes is saved as of its last pause. Other running sandboxes, their volumes, a MySQL database and
-an S3 bucket are not included, and a warning names each.
+A running sandbox and its volumes are not included, so pause it first. The exception is a sandbox
+that pauses itself when idle and has no writable volume: the archive has its last pause. A MySQL
+database and an S3 bucket are not included either. A warning names everything that is left out. The
+files, memory and volumes of each saved sandbox are all from the same moment.
 
 The archive holds every secret unencrypted, and only its owner can read it.`,
 		Example: `  paddock backup /backup/paddock.tar.zst

@@ -110,9 +110,9 @@ func warnOfModel(a *cli.App, r workspaces.ModelRequest, m workspaces.Model) {
 func testModelCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "test NAME", Short: "Make a trial call to a model", Args: cli.Args(1, 1),
-		Long: `Have the server send the model one short request with the stored key. Like an agent's requests,
-it is streamed and names the output limit. It asks for a tool call, and a warning says if the model
-makes none. The provider bills its tokens.`,
+		Long: `Have the server send the model one short request with the stored key. The request is streamed and
+sets the output limit, as an agent's requests do. It asks for a tool call, and the command warns if
+the model makes none. The provider bills you for the request.`,
 		Example: "  paddock model test gpt",
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithWorkspaces(func(api *workspaces.Client) error {

@@ -15,10 +15,13 @@ func modelRuleCommand(a *cli.App) *cobra.Command {
 		Use: "rule NAME", Short: "Drop or pass fields and types of a model's requests", Args: cli.Args(1, 1),
 		Long: `Change what the gateway does with parts of a model's requests, and list the model's rules.
 
-Without internet access, a run may send only the fields and types that the gateway knows. When a
-newer agent sends others, the refusal names them. Dropping removes one from every request. Passing
-sends it on, and is recorded in the audit log. Tools and URLs inside it are still checked, and a
-known network feature cannot be passed. A change applies to runs that start or resume afterwards.`,
+Paddock's gateway forwards an agent's requests to its model. For a run without internet access, it
+rejects a request that has an unknown field or type, and the error names that field or type. A rule
+can drop the field or type from every request, or pass it on to the provider.
+
+A rule that passes something is recorded in the audit log. Tools and URLs inside the passed part are
+still checked, and a feature that is known to reach the network cannot be passed. A change applies
+to runs that start or resume afterwards.`,
 		Example: `  paddock model rule gpt --pass input.type=progress_note
   paddock model rule gpt --drop messages.priority --remove input.type=progress_note`,
 		RunE: func(c *cobra.Command, args []string) error {

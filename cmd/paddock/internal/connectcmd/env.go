@@ -25,11 +25,12 @@ func EnvCommand(a *cli.App) *cobra.Command {
 	var cube bool
 	cmd := &cobra.Command{
 		Use: "env", Short: "Print the variables that point E2B's SDKs and CLI at Paddock", Args: cli.Args(0, 0),
-		Long: `Print shell commands that point E2B's SDKs and CLI at the server of your login, or else the one
-on this machine. They need access to its proxy. If the proxy has
-a TLS certificate, they set E2B_DOMAIN; otherwise they also set the URLs of the E2B API and the
-proxy. The output includes the API key: the one given with --api-key or PADDOCK_API_KEY, or else
-the saved one. With TLS, they also make Node.js trust the cluster's CA.`,
+		Long: `Print shell commands that point E2B's SDKs and CLI at Paddock. The server is the one of your login,
+or else the one on this machine. The SDKs must be able to reach that server's proxy.
+
+The commands set the API key that --api-key or PADDOCK_API_KEY gives, or else the saved key. If the
+proxy has a TLS certificate, they set E2B_DOMAIN. Otherwise they also set the URLs of the E2B API
+and of the proxy. With TLS, they also make Node.js trust the cluster's CA.`,
 		Example: `  eval "$(paddock env)"
   eval "$(paddock env --cubesandbox)"
   paddock env -o json`,

@@ -46,9 +46,9 @@ func LoginCommand(a *cli.App) *cobra.Command {
 earlier login. The key comes from --key-stdin, --api-key, PADDOCK_API_KEY or a hidden prompt. If the
 server has a private CA, pass its certificate with --ca-file; it is saved too.
 
-With single sign-on, you approve the login in a browser, and get a key that expires. If the master
-offers it, it replaces the prompt. --browser opens a browser on this machine ($BROWSER, if set), and
---device prints a code for a browser on any machine. By default, the command chooses.
+If the master offers single sign-on, there is no prompt. You approve the login in a browser, and get
+a key that expires. --browser opens a browser on this machine ($BROWSER, if set), and --device
+prints a code for a browser on any machine. By default, the command chooses.
 
 Later commands use the login, unless a flag or variable names another address, a data directory or
 a configuration file. The saved key is sent only to the saved address.

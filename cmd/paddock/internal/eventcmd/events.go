@@ -21,8 +21,9 @@ func Command(a *cli.App) *cobra.Command {
 	var follow bool
 	c := &cobra.Command{
 		Use: "events [ID|NAME|ALIAS]", Short: "List or follow the changes of sandboxes, templates, hosts and runs", Args: cli.Args(0, 1),
-		Long: `List the latest events, of all objects or of one, in the order in which they happened. Events are kept
-for 7 days. With --follow, -o json prints one event on each line; its cursor continues after it.`,
+		Long: `List the latest events, of all objects or of one, in the order in which they happened. Events are
+kept for 7 days. With --follow, -o json prints one event on each line. Each event has a cursor, from
+which you can continue later without missing an event.`,
 		Example: "  paddock events --type sandbox.terminated --since 1h\n  paddock events --follow -o json",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			if q.Subject = strings.Join(args, ""); q.Limit < 1 || q.After == "" && c.Flags().Changed("after") {

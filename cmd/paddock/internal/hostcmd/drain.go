@@ -27,8 +27,9 @@ drained only when it also has no snapshots, volumes or quarantined data, which n
 and when it is not the last host that can resume an evicted sandbox.
 
 With --move, the master moves sandboxes, snapshots and volumes to other hosts instead. A running
-sandbox is paused with its memory, and resumed there. What cannot move is named and stays usable;
---wait then fails, or with --timeout keeps waiting until that has passed.
+sandbox is paused with its memory, and resumed on its new host. The command names anything that
+cannot move, and that stays usable. In that case --wait fails at once, unless you give a --timeout
+for it to keep waiting.
 
 "paddock host info" shows the progress, and "paddock host uncordon" cancels the drain.`,
 		Example: "  paddock host drain $host --move --wait\n  paddock host drain $host --timeout 10m --force --wait",

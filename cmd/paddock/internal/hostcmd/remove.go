@@ -56,8 +56,8 @@ stops calling them. Their sandboxes become unreachable; "paddock host remove --f
 func readmitCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "readmit HOST...", Short: "Let revoked or removed hosts join again", Args: cli.Args(1, -1),
-		Long: `Free the ids of revoked or removed hosts, so that any valid join token can take them. A cubelet
-with tls.join_token then joins again by itself, with a new key.
+		Long: `Let revoked or removed hosts join again under their old IDs, with any valid join token. A cubelet
+that has the setting tls.join_token then joins again by itself, with a new key.
 
 This also lets a machine that was refused as a duplicate replace a host that has stopped.`,
 		Example: "  paddock host readmit worker-3",

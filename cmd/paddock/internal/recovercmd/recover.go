@@ -18,10 +18,13 @@ func RecoverCommand(a *cli.App) *cobra.Command {
 	var req client.RecoverRequest
 	c := &cobra.Command{
 		Use: "recover", Short: "Adopt durable state that is newer than a restored database", Args: cli.Args(0, 0),
-		Long: `With an empty, foreign or restored database, Paddock deletes nothing by itself. This command adopts
-the sandboxes, snapshots and volumes that the object store has in a later state, repeats the deletes
-that followed the backup, and allows deletions again. Start all roles and surviving hosts first.
-It can be repeated. Unless it is a dry run, it fails if anything remains unresolved.`,
+		Long: `Run this command after you restore a database. While the database is empty, restored or from another
+installation, Paddock deletes nothing by itself.
+
+The command brings the database up to date with the newer sandboxes, snapshots and volumes in the
+object store, repeats the deletes that came after the backup, and allows deletions again. Start all
+roles and all surviving hosts first. You can repeat the command. Unless it is a dry run, it fails if
+anything remains unresolved.`,
 		Example: `  paddock recover --dry-run
   paddock recover`,
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {

@@ -14,8 +14,8 @@ func UpgradeCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "upgrade", Short: "Finish the upgrade of a cluster"}
 	c.AddCommand(&cobra.Command{
 		Use: "finalize", Short: "Allow formats that the previous release cannot read", Args: cli.Args(0, 0),
-		Long: `An upgraded cluster writes only what the previous release can read, until this command has run.
-Run it when every role has the new version: it refuses while a role or a host of an earlier release
+		Long: `Finish an upgrade, once every role has the new version. Until then, the cluster writes only data
+that the previous release can read. The command fails while a role or a host of an earlier release
 is known to be running. It cannot be undone, and earlier versions no longer start afterwards.`,
 		Example: "  paddock upgrade finalize",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {

@@ -17,8 +17,9 @@ func VerifyCommand(a *cli.App) *cobra.Command {
 	var o client.VerifyOptions
 	c := &cobra.Command{
 		Use: "verify", Short: "Check and repair the installation's stored data", Args: cli.Args(0, 0),
-		Long: "Read the images of templates, the durable copies, and the Revisions and uploads of all tenants, and\n" +
-			"repair what a host still has. Exits with status 1 if anything is at risk or could not be checked.\nNeeds an operator key.",
+		Long: `Check the stored data of all tenants: the images of templates, the copies in the object store, and
+the results and uploads of runs. Damaged data is repaired if a host still has a good copy. The exit
+status is 1 if anything is at risk or could not be checked. This needs an operator key.`,
 		Example: "  paddock verify\n  paddock verify --hosts\n  paddock verify --quick -o json",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) (err error) {
 			if o.Cloud, err = a.SeparateCloud(); err != nil {

@@ -16,8 +16,8 @@ func deleteCommand(a *cli.App) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use: "delete SANDBOX...", Aliases: []string{"kill", "rm"}, Short: "Delete sandboxes",
-		Long: `Delete the given sandboxes, or those that have all of the given labels. Like a name, a label covers
-only the key's own tenant; an operator reaches another one with --as-tenant.`,
+		Long: `Delete the given sandboxes, or those that have all of the given labels. Names and labels match only
+the sandboxes of your own tenant. An operator can choose another tenant with --as-tenant.`,
 		Example: `  paddock sandbox delete $id
   paddock sandbox delete -l job=42`,
 		Args: func(c *cobra.Command, args []string) error {

@@ -81,8 +81,8 @@ func volumeCopy(v *client.NamedVolume) *client.Durability { return v.Durable }
 func volumePersistCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "persist NAME...", Short: "Copy volumes to the object store, so that they outlive their host", Args: cli.Args(1, -1),
-		Long: `Copy volumes to the object store, so that they outlive their host. A volume that a sandbox holds
-is stored with that sandbox, by "paddock sandbox pause --durable".`,
+		Long: `Copy volumes to the object store, so that they outlive their host. If a sandbox is using the volume,
+run "paddock sandbox pause --durable" instead, which stores the sandbox and its volumes together.`,
 		Example: "  paddock volume persist data",
 		RunE:    runForEach(a, "volume stored", (*client.Client).PersistVolume, volumeCopy),
 	}

@@ -130,8 +130,9 @@ func updateCommand(a *cli.App) *cobra.Command {
 	var labels map[string]string
 	c := &cobra.Command{
 		Use: "update SANDBOX", Short: "Change a sandbox's network policy, ports or labels", Args: cli.Args(1, 1),
-		Long: `Change a sandbox's network policy, exposed ports or labels. Each of the three, if given,
-replaces its previous value entirely. The policy includes the injection rules; --add-allow-out keeps it.`,
+		Long: `Change a sandbox's network policy, exposed ports or labels. A new policy replaces the whole previous
+policy, including its rules that inject secrets. New ports or labels also replace all previous ones.
+To allow one more destination and keep the rest of the policy, use --add-allow-out.`,
 		Example: `  paddock sandbox update $id --port 8080 -l team=ml
   paddock sandbox update $id --allow-out '*.example.com'`,
 		RunE: func(c *cobra.Command, args []string) error {

@@ -51,8 +51,9 @@ func runCommand(a *cli.App) *cobra.Command {
 Without a command, open a shell. Signals, including Ctrl-C, are forwarded to the command, as by
 "paddock sandbox exec". Flags after the command's first word are the command's.
 
-Unlike "docker run", it does not pass the command to an image's ENTRYPOINT, and the image's own
-ENTRYPOINT and CMD run as well. With --image, a warning says when that matters.
+Unlike with "docker run", your command is not passed to the image's ENTRYPOINT. The image's own
+ENTRYPOINT and CMD run beside your command. With --image, you get a warning when that difference
+matters.
 
 If paddock is killed or loses its connection for good, the sandbox is deleted three minutes later.`,
 		Example: `  paddock sandbox run base -- python3 -c 'print(6 * 7)'

@@ -25,8 +25,9 @@ func secretSetCommand(a *cli.App) *cobra.Command {
 	var stdin bool
 	c := &cobra.Command{
 		Use: "set NAME", Short: "Store a secret, or replace its value", Args: cli.Args(1, 1),
-		Long: `Store a secret for --inject, or replace its value, also in running sandboxes. The value cannot
-be read back. Without --domain, any member of the tenant can have it sent to any server.`,
+		Long: `Store a secret that --inject can add to a sandbox's requests, or replace its value. A new value also
+applies to running sandboxes. The value cannot be read back. Without --domain, any member of the
+tenant can have the secret sent to any server.`,
 		Example: `  printenv GITHUB_TOKEN | paddock secret set github --value-stdin --domain api.github.com`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if r.Name, err = tenant.ParseSecretRef(args[0]); err != nil {

@@ -28,8 +28,9 @@ type portURL struct {
 func urlCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "url SANDBOX PORT", Short: "Print the URL of a sandbox's port", Args: cli.Args(2, 2),
-		Long: `Print the URL at which the proxy reaches an HTTP server in a sandbox. It changes nothing: a server
-that listens only on 127.0.0.1 needs its port exposed with --port, at the create or by an update.`,
+		Long: `Print the URL at which the proxy reaches an HTTP server in a sandbox. This command does not expose
+the port. If the server listens only on 127.0.0.1, expose its port with --port when you create or
+update the sandbox.`,
 		Example: "  curl $(paddock sandbox url $id 8080)",
 		RunE: func(c *cobra.Command, args []string) error {
 			port, err := strconv.ParseUint(args[1], 10, 16)

@@ -25,7 +25,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	var flags settingFlags
 	c := &cobra.Command{
 		Use: "create NAME", Short: "Create a tenant", Args: cli.Args(1, 1),
-		Long: "Create a tenant and print its name. It has the grant for sandboxes and no quota unless the flags say otherwise.",
+		Long: "Create a tenant and print its name. By default, the tenant may use sandboxes and has no quota.",
 		Example: `  paddock tenant create acme --max-sandboxes 20 --max-memory 32Gi
   paddock key create --tenant acme`,
 		RunE: func(c *cobra.Command, args []string) error {
