@@ -37,7 +37,7 @@ const (
 	background = "the background tasks"
 )
 
-// growing are the routes whose responses cover all of something, with what that is. docs/operations.md lists them.
+// growing are the routes whose responses cover all of something, with what that is. docs/reference/deployment.md lists them.
 var growing = map[string]string{
 	"/cube/sandbox/metrics":                     "the running sandboxes",
 	"/cube/usage":                               "the running sandboxes",
