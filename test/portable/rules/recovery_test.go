@@ -357,6 +357,7 @@ func TestRestoreBesideFormerHolder(t *testing.T) {
 			}
 			c.recovers(nil)
 			c.soon("host", "quarantine", "recover", "host1", "--all")
+			c.soon("sandbox", "resume", id) // The quarantine has paused it if the steps above were slow.
 			c.shell(id, "cat /root/file /data/file", "later\nlater")
 			c.useVolume("free", "cat /data/file", "later")
 		})
