@@ -15,20 +15,19 @@ import (
 
 // otherFlags has the flags of other programs that a page names without their program.
 var otherFlags = map[string]string{
-	"docs/guides/evaluations.md":   "--environment-build-timeout-multiplier --force-build --no-delete --no-sandbox-cleanup",
-	"docs/faults.md":               "--network",
-	"docs/guides/agents.md":        "--token",
-	"docs/guides/builds.md":        "--checksum --chmod --chown --device --exclude --from --keep-git-dir --link --network --parents --platform --security --unpack",
-	"docs/guides/container.md":     "--env --network --privileged --publish --stop-timeout --tmpfs --volume",
-	"docs/guides/desktop.md":       "--no-sandbox",
-	"docs/guides/docker.md":        "--cpus --network --privileged",
-	"docs/guides/e2b.md":           "--mount",
-	"docs/guides/repositories.md":  "--filter",
-	"docs/guides/revisions.md":     "--mirror",
-	"docs/guides/tools.md":         "--headless --no-sandbox --unshare-all --unshare-net --unshare-pid --unshare-user",
-	"docs/reference/docker-api.md": "--cpu-period --cpu-quota --cpus --dns-option --dns-search --entrypoint --expose --init --network --platform --security-opt --stop-signal --stop-timeout --ulimit --cap-add --cap-drop --dns --force --label --name --read-only --rm --shm-size",
-	"docs/interoperability.md":     "--containerport",
-	"docs/reference/recordings.md": "--ek",
+	"docs/faults.md":                    "--network",
+	"docs/guides/container.md":          "--env --network --privileged --publish --stop-timeout --tmpfs --volume",
+	"docs/guides/evaluation-results.md": "--ek",
+	"docs/guides/evaluations.md":        "--env --environment-build-timeout-multiplier",
+	"docs/guides/inspect.md":            "--sandbox --solver",
+	"docs/guides/kubernetes.md":         "--set",
+	"docs/interoperability.md":          "--containerport",
+	"docs/reference/agents.md":          "--token",
+	"docs/reference/dockerfiles.md":     "--checksum --chmod --chown --device --exclude --from --keep-git-dir --link --mount --network --parents --platform --security --unpack",
+	"docs/reference/e2b.md":             "--mount",
+	"docs/reference/evaluations.md":     "--no-sandbox-cleanup --sandbox",
+	"docs/reference/packages.md":        "--network --privileged --stop-timeout",
+	"docs/troubleshooting.md":           "--privileged --tmpfs",
 }
 
 // alsoPrograms are the commands that share their name with a program, whose short flags the manual uses.

@@ -99,7 +99,7 @@ var (
 	TemplateFetchFailed = code("template_fetch_failed", ClassUnavailable, 0, "the host could not fetch an on-demand template", "retry; check the template center and the artifact store, and run `paddock tpl redo` if the artifact is missing or corrupt")
 
 	// Sandboxes and hosts.
-	NoHost               = code("no_host", ClassUnavailable, 130598, "no host is eligible for the sandbox", "`paddock host list` shows each host's state; uncordon a host, or start a cubelet")
+	NoHost               = code("no_host", ClassUnavailable, 130598, "no host is eligible for the sandbox", "if the message says why a host rejected the sandbox, change the request or that host's settings; otherwise check `paddock host list`, and uncordon a host or start a cubelet")
 	NoCapacity           = code("no_capacity", ClassUnavailable, 130597, "no eligible host has enough free capacity", "delete sandboxes, request fewer resources, or add a host; `paddock sandbox create --wait 10m` waits for room")
 	InsufficientCapacity = code("insufficient_capacity", ClassExhausted, 130480, "the host rejected the request because it lacks capacity", "retry; a new sandbox is scheduled on another host, but a paused one can resume only when its own host has capacity")
 	HostBusy             = code("host_busy", ClassExhausted, 130513, "the host has reached its limit of concurrent creates", "retry; if it persists, raise cubelet.create_concurrency or the host's quota")
@@ -108,7 +108,7 @@ var (
 	ServerStopping       = code("server_stopping", ClassUnavailable, 0, "the server is stopping, and has not carried out the request", "send the request again")
 	HostUnknown          = code("host_unknown", ClassNotFound, 130404, "no host is registered with that id", "check `paddock host list`; a host registers when its cubelet starts")
 	HostUnreachable      = code("host_unreachable", ClassUnavailable, 130596, "the host's cubelet is unreachable or did not respond", "check that the cubelet is running and reachable from the master")
-	SandboxNotFound      = code("sandbox_not_found", ClassNotFound, 130404, "no sandbox has that id", "check the id with `paddock sandbox list`")
+	SandboxNotFound      = code("sandbox_not_found", ClassNotFound, 130404, "no sandbox has that name or ID", "check the name or the ID with `paddock sandbox list`")
 	SandboxNotReady      = code("sandbox_not_ready", ClassConflict, 130490, "the sandbox is not running", "check its state with `paddock sandbox info`")
 	StaleGeneration      = code("stale_generation", ClassSuperseded, 0, "the request is for a generation of the sandbox that has been superseded", "no action is needed: the newer operation takes precedence")
 	SandboxGone          = code("sandbox_gone", ClassNotFound, 130410, "the sandbox has terminated", "create a new sandbox; `paddock sandbox info` shows why this one terminated")

@@ -18,6 +18,9 @@ var varying = regexp.MustCompile(strings.Join([]string{
 	`\b\d{1,3}(,\d{3})+\b|\b\d{4,}(\.\d+)?\b`,                            // a large number
 }, "|"))
 
+// onlyIfSlow matches the lines that the CLI prints only when a step takes long.
+var onlyIfSlow = regexp.MustCompile(`^(not started yet;|waiting for a builder)`)
+
 var (
 	columnGap  = regexp.MustCompile(`\s{2,}`)
 	columnName = regexp.MustCompile(`\S+( \S+)*`)
@@ -44,10 +47,11 @@ func Matches(shown, actual string) bool {
 	return regexp.MustCompile(`\A` + pattern.String() + `\z`).MatchString(text.String())
 }
 
-// normalize drops empty lines, collapses white space, and replaces each varying value with the same sign.
+// normalize drops empty lines and notices of slowness, collapses white space, and replaces each varying value with the same sign.
 func normalize(lines []string) (normal []string) {
 	for _, line := range lines {
-		if words := strings.Fields(varying.ReplaceAllString(line, "#")); len(words) > 0 {
+		words := strings.Fields(varying.ReplaceAllString(line, "#"))
+		if len(words) > 0 && !onlyIfSlow.MatchString(line) {
 			normal = append(normal, strings.Join(words, " "))
 		}
 	}
