@@ -26,6 +26,24 @@ func TestMarkdownLinksResolve(t *testing.T) {
 	}
 }
 
+// Released programs, charts and alert rules print these paths, so the pages must stay where they are.
+func TestPagesThatReleasesNameStillExist(t *testing.T) {
+	const pages = "api config deletion faults gvisor monitoring upgrading"
+	const guides = `agents autoscaling client company-network container cubesandbox docker durable encryption-key follow-ups
+		install kubernetes microvm object-store runtimes scheduling secrets services speed tls workspaces`
+	repository := os.DirFS("../..")
+	for dir, names := range map[string]string{"docs": pages, "docs/guides": guides} {
+		for name := range strings.FieldsSeq(names) {
+			if _, err := fs.Stat(repository, path.Join(dir, name+".md")); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	if !anchors(withoutFences(t, repository, "docs/upgrading.md"))["upgrade-with-a-stop"] {
+		t.Error(`docs/upgrading.md has no heading "Upgrade with a stop"`)
+	}
+}
+
 func TestBrokenLinksAreReported(t *testing.T) {
 	got := brokenLinks(t, fstest.MapFS{
 		"a.md": {Data: []byte("# Top\n" +
