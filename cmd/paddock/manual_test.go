@@ -28,6 +28,7 @@ var otherFlags = map[string]string{
 	"docs/reference/e2b.md":             "--mount",
 	"docs/reference/evaluations.md":     "--no-sandbox-cleanup --sandbox",
 	"docs/reference/packages.md":        "--network --privileged --stop-timeout",
+	"docs/reference/recordings.md":      "--ek",
 	"docs/troubleshooting.md":           "--privileged --tmpfs",
 }
 
