@@ -4,6 +4,7 @@
 #   test-packages.sh integration  lists those that may have other tests, because their tests import test/tier
 #   test-packages.sh check        fails if there is a test file that the targets would not run in full
 # `make test` also runs test/smoke. The tests of test/compat/upgrade need an earlier release, so they are a shard.
+# So are those of test/dockerdiff and test/dockerharnesses, which need Docker.
 . "$(dirname "$0")/lib.sh"
 cd "$ROOT"
 export CGO_ENABLED=0 LC_ALL=C
@@ -34,7 +35,7 @@ problems() {
 
 case $* in
 unit) packages | grep -Fxvf <(files_with '^\s*tier\.IntegrationPackage\(\)$' | sed 's|/[^/]*$||') ;;
-integration) packages test/tier | grep -Fxv -e ./test/smoke -e ./test/compat/upgrade ;;
+integration) packages test/tier | grep -Fxv -e ./test/smoke -e ./test/compat/upgrade -e ./test/dockerdiff -e ./test/dockerharnesses ;;
 check)
 	found=$(problems)
 	[ -z "$found" ] || die "some tests would never run:"$'\n'"$found"

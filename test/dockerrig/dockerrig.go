@@ -7,6 +7,7 @@ package dockerrig
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,7 +29,7 @@ type Daemon struct {
 	PID  int    // of `paddock docker`; 0 for the engine
 
 	tb  testing.TB
-	env []string
+	env []string // PATH comes first, and starts with the directory of the CLI
 }
 
 // Engine starts Debian's Docker, with runc, until the test ends. It shares the test's network namespace, so it can pull
@@ -109,6 +110,15 @@ func (d *Daemon) command(ctx context.Context, program string, args ...string) *e
 func (d *Daemon) CLI() string {
 	dir, _, _ := strings.Cut(strings.TrimPrefix(d.env[0], "PATH="), ":")
 	return filepath.Join(dir, "docker")
+}
+
+// EditArguments returns the same daemon with a CLI that first runs some lines of shell, which may change its arguments.
+func (d *Daemon) EditArguments(lines string) *Daemon {
+	d.tb.Helper()
+	dir, edited := d.tb.TempDir(), *d
+	testkit.Must(d.tb, os.WriteFile(filepath.Join(dir, "docker"), fmt.Appendf(nil, "#!/bin/bash\n%s\nexec %q \"$@\"\n", lines, d.CLI()), 0o700))
+	edited.env = append([]string{"PATH=" + dir + ":/usr/bin:/bin"}, d.env[1:]...)
+	return &edited
 }
 
 // Docker is [Daemon.Command] for Debian's CLI.
