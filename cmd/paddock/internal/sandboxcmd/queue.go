@@ -31,7 +31,7 @@ func noteWaiting(ctx context.Context, a *cli.App, r client.SandboxCreateRequest)
 	silent := r.Wait == 0
 	return periodic.Start(ctx, 3*time.Second, func(context.Context) {
 		if !silent {
-			cli.Printf(a.Stderr, "not started yet; `paddock sandbox queue` shows which creates wait for room, and why\n")
+			cli.Printf(a.Stderr, "not started yet; the host may be fetching the template, or the create may be waiting for room (see `paddock sandbox queue`)\n")
 		}
 		silent = true
 	})
