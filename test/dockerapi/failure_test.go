@@ -197,12 +197,14 @@ func testRenewal(t *testing.T, w world) {
 // A harness that times out during an outage would otherwise blame its own command.
 func testClientGivesUp(t *testing.T, w world) {
 	harness := start(t, dockerrig.Wrap(t, w.Cluster, small, "sh", "-c", `
-		docker run -d --name hasty "$0" sleep 1000 >/dev/null && echo started
+		for name in hasty midway; do docker run -d --name $name "$0" sleep 1000 >/dev/null; done
+		docker exec midway sh -c 'echo began; sleep 1000' &
 		read -r outage
 		timeout -s KILL 5 docker exec hasty true
+		kill -9 $! && sleep 3
 		echo timed out
 		read -r recovered
-		docker exec hasty true || docker rm hasty`, w.image))
+		for name in hasty midway; do docker exec $name true || docker rm $name; done`, w.image))
 	w.Process("master").Kill()
 	_, err := io.WriteString(harness.input, "\n")
 	testkit.Must(t, err)
@@ -210,7 +212,7 @@ func testClientGivesUp(t *testing.T, w world) {
 	testkit.Must(t, err)
 	w.WaitStarted(w.Launch("master"))
 	w.WaitReady()
-	if out, status := harness.finish(t); out != "hasty\n" || status != 125 {
+	if out, status := harness.finish(t); out != "hasty\nmidway\n" || status != 125 {
 		t.Errorf("status %d, output %q, errors:\n%s", status, out, harness.stderr)
 	}
 }

@@ -42,6 +42,7 @@ func (c *container) stat(w http.ResponseWriter, r request) error {
 	if err := c.settle(r.Context(), err); err != nil {
 		return explainPath(r, err)
 	}
+	stat.Name = topName(r.param("path")) // A client may name its copy after it.
 	encoded, err := json.Marshal(stat)
 	w.Header().Set("X-Docker-Container-Path-Stat", base64.StdEncoding.EncodeToString(encoded))
 	return err
@@ -55,7 +56,12 @@ func (c *container) serveDownload(w http.ResponseWriter, r request) error {
 	}
 	w.Header().Set("Content-Type", "application/x-tar")
 	d := &download{to: w, sum: sha256.New()}
-	err := c.guest.exchange(r.Context(), http.MethodGet, containerlink.PathArchive+"?"+pathQuery(r).Encode(), nil, d.receive)
+	err := c.guest.exchange(r.Context(), http.MethodGet, containerlink.PathArchive+"?"+pathQuery(r).Encode(), nil, func(archive io.Reader) error {
+		checked, to := io.Pipe()
+		defer checked.Close()
+		go func() { _ = to.CloseWithError(copyArchive(to, archive, topName(r.param("path")))) }()
+		return d.receive(checked)
+	})
 	if !errors.Is(err, errChanged) && !errors.Is(err, errDetached) {
 		err = c.settle(r.Context(), err)
 	}

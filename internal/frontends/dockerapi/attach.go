@@ -67,6 +67,15 @@ func (l *logReader) read(ctx context.Context, end int64, emit func([]containerli
 	return nil
 }
 
+// cutShort returns an error if Paddock has failed the container, or if its removal has ended a read while output
+// may have been left. readErr is the result of that read.
+func (l *logReader) cutShort(readErr error) error {
+	if readErr != nil && l.c.isRemoved() && (l.Position < l.End || l.c.current().Exits > l.State.Exits) {
+		return conflict("container %s was removed before all of its output was read", l.c.name)
+	}
+	return l.c.failed()
+}
+
 // feed sends a client's input to the main process until it ends. With closeAtEnd, the process's input then ends too.
 func (l *logReader) feed(ctx context.Context, input io.Reader, closeAtEnd bool) {
 	buffer := make([]byte, inputChunk)
@@ -125,7 +134,7 @@ func (c *container) serveAttach(w http.ResponseWriter, r request) error {
 		}()
 	}
 	stdout, stderr := r.flag("stdout"), r.flag("stderr")
-	_ = reader.read(ctx, end, func(entries []containerlink.Entry) error { // only a failure of Paddock is reported
+	err = reader.read(ctx, end, func(entries []containerlink.Entry) error {
 		for _, e := range entries {
 			if channel, wanted := channelOf(e, stdout, stderr); wanted && stream.write(channel, e.Data) != nil {
 				return errDetached
@@ -133,7 +142,7 @@ func (c *container) serveAttach(w http.ResponseWriter, r request) error {
 		}
 		return nil
 	})
-	if err := c.failed(); err != nil {
+	if err := reader.cutShort(err); err != nil {
 		stream.fail(err)
 	}
 	return nil

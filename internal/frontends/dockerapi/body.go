@@ -38,7 +38,7 @@ func refuseUnknown(fields object, t reflect.Type) error {
 		field, known := t.FieldByNameFunc(func(own string) bool { return strings.EqualFold(own, name) })
 		nested, isObject := fields[name].(object)
 		switch {
-		case !known && !isEmpty(fields[name]):
+		case !known && !isEmpty(fields[name]), fields[name] != nil && (name == "MaskedPaths" || name == "ReadonlyPaths"): // For those two, an empty list lifts the default.
 			return refuseOption(name)
 		case known && isObject && field.Type.Kind() == reflect.Struct:
 			if err := refuseUnknown(nested, field.Type); err != nil {

@@ -1,6 +1,7 @@
 package dockerapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -154,11 +155,13 @@ func (c *container) lose(cause error) (err error) {
 	return err
 }
 
+var errAbandoned = fault.New(fault.GuestUnreachable, "a client gave up while its sandbox was unreachable")
+
 // failIfAbandoned fails the container if the client of a call has given up while Paddock could not reach the
 // sandbox. That client would take the outage for a timeout of its own command.
 func (c *container) failIfAbandoned(r request) {
 	if r.Context().Err() != nil && c.guest.down.Load() {
-		_ = c.lose(fault.New(fault.GuestUnreachable, "a client gave up while its sandbox was unreachable")) // later calls report it
+		_ = c.lose(errAbandoned) // later calls report it
 	}
 }
 
@@ -170,7 +173,7 @@ func (c *container) forget() {
 	c.update(func() {
 		c.removed = true
 		if c.state.Running {
-			c.state = containerlink.State{Version: c.state.Version, Exits: c.state.Exits + 1, ExitCode: exitKilled}
+			c.state = containerlink.State{Version: c.state.Version, Exits: c.state.Exits + 1, ExitCode: *cmp.Or(c.guest.finalCode.Load(), new(exitKilled))}
 		}
 		c.ports.close()
 	})

@@ -1,6 +1,7 @@
 package dockerapi
 
 import (
+	"archive/tar"
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
@@ -51,6 +52,8 @@ func TestRefusals(t *testing.T) {
 		{create, `{"Image":"x","HostConfig":{"PortBindings":{"53/udp":[{}]}}}`, 400, "TCP"},
 		{create, `{"Image":"x","HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":"80-90"}]}}}`, 400, "one port"},
 		{create, `{"Image":"x","NetworkingConfig":{"EndpointsConfig":{"default":{"Aliases":["db"]}}}}`, 400, "NetworkingConfig"},
+		{create, `{"Image":"x","HostConfig":{"MemorySwap":-1}}`, 400, "swap"},
+		{create, `{"Image":"x","HostConfig":{"MaskedPaths":[]}}`, 400, "MaskedPaths"},
 		{create, `{"Image":"x","WorkingDir":"app"}`, 400, "absolute"},
 		{create, `{"Image":"x","StopSignal":"SIGNONE"}`, 400, "invalid signal"},
 	} {
@@ -164,5 +167,28 @@ func TestChangedDetailsAreRefused(t *testing.T) {
 	}
 	if c.load(containerlink.Record{Spec: containerlink.Spec{Details: []byte(`{"Nonce":"b"}`)}}) == nil {
 		t.Error("other details were accepted")
+	}
+}
+
+func TestDownloadHasOnlyTheRequestedTree(t *testing.T) {
+	for entry, allowed := range map[*tar.Header]bool{
+		{Name: "out/file"}:   true,
+		{Name: ".bashrc"}:    false,
+		{Name: "/out/file"}:  false,
+		{Name: "out/../x"}:   false,
+		{Name: "out/link/x"}: false,
+		{Name: "out/link"}:   false,
+		{Name: "out/twin", Typeflag: tar.TypeLink, Linkname: "../x"}: false,
+		{Name: "out/disk", Typeflag: tar.TypeBlock}:                  false,
+	} {
+		var archive bytes.Buffer
+		w := tar.NewWriter(&archive)
+		err := errors.Join(w.WriteHeader(&tar.Header{Name: "out/"}), w.WriteHeader(&tar.Header{Name: "out/link", Typeflag: tar.TypeSymlink, Linkname: "/home"}), w.WriteHeader(entry), w.Close())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := copyArchive(io.Discard, &archive, topName("/work/out/")); (err == nil) != allowed {
+			t.Errorf("%s: got %v", entry.Name, err)
+		}
 	}
 }

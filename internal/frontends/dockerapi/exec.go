@@ -133,6 +133,8 @@ type execClient struct {
 	input    *io.PipeWriter // nil if the process has no input
 	begun    chan struct{}  // closed when the process has started, and the response has begun
 	stream   *hijacked      // nil if the client has detached
+
+	waitsInOutage bool // the command's connection is lost, and the client was there at the last look
 }
 
 // begin sends the response's header.
@@ -262,7 +264,8 @@ func (e *execution) run(x *execClient, req client.ExecRequest) (int, error) {
 	case errors.Is(err, fault.InvalidInput):
 		return containerlink.ExitDenied, startError(startFailure(req.Command[0], containerlink.ExitFailed, err.Error()))
 	case errors.Is(err, fault.StateConflict):
-		if state, err := c.refresh(c.ctx); err == nil && (!state.Running || state.Paused) {
+		// The guest stops admitting commands a moment before it reports the container's exit.
+		if _, err := c.refresh(c.ctx); err == nil {
 			return containerlink.ExitDenied, c.notRunning()
 		}
 	}
@@ -276,13 +279,28 @@ func (e *execution) run(x *execClient, req client.ExecRequest) (int, error) {
 	return exitKilled, err
 }
 
+// watchOutage reports whether the client still waits for output. If that client has left since an outage began, it
+// fails the container: the client would take the outage for a timeout of its own command.
+func (e *execution) watchOutage(x *execClient) (waits bool) {
+	waits = x.stream != nil && !x.stream.hungUp()
+	if x.waitsInOutage && !waits {
+		_ = e.c.lose(errAbandoned) // later calls report it
+	}
+	return waits
+}
+
 // execute runs the command in the sandbox. The client library reattaches to a command that has started. Until then,
 // execute repeats the call.
 func (e *execution) execute(x *execClient, req client.ExecRequest) (client.ExecExit, error) {
 	mayHaveRun := false
 	streams := client.ExecStreams{
 		Stdout: x.writer(channelStdout, e.AttachStdout), Stderr: x.writer(channelStderr, e.AttachStderr),
-		Attached: func(client.ExecPosition) { mayHaveRun = true },
+		Attached: func(client.ExecPosition) {
+			mayHaveRun = true
+			e.watchOutage(x)
+			x.waitsInOutage = false
+		},
+		Reconnecting: func(error) { x.waitsInOutage = e.watchOutage(x) },
 		Started: func(pid uint32) {
 			mayHaveRun = true
 			e.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -33,7 +34,8 @@ type guest struct {
 	sandboxID string
 	token     string
 	transport *http.Transport
-	down      atomic.Bool // a call is being repeated, and none has reached the sandbox since
+	finalCode atomic.Pointer[int] // the exit code that the server which removed the container had seen
+	down      atomic.Bool         // a call is being repeated, and none has reached the sandbox since
 }
 
 // newGuest returns a guest whose connections close when ctx ends.
@@ -170,6 +172,9 @@ func (g *guest) diagnose(ctx context.Context, err error) (again bool, _ error) {
 	case lookupErr != nil || !hasEnded(sandbox):
 		return true, err
 	case sandbox.Labels[labelRemoved] != "":
+		if code, err := strconv.Atoi(sandbox.Labels[labelRemoved]); err == nil {
+			g.finalCode.Store(&code)
+		}
 		return false, errRemoved
 	}
 	return false, &fault.Error{

@@ -268,9 +268,11 @@ func (s *Server) removeImage(w http.ResponseWriter, r request) error {
 		return refuse("removing a template", "use `paddock tpl delete "+img.TemplateID+"`")
 	}
 	// A harness removes an image right after it has stopped a container with --rm.
+	removals, cancel := context.WithTimeout(ctx, lingerLimit)
+	defer cancel()
 	for _, c := range s.known() {
 		if c.ImageID == img.id() {
-			_ = c.await(ctx, func() bool { return !c.removing || c.removed }) // the delete reports an image in use
+			_ = c.await(removals, func() bool { return !c.removing || c.removed }) // the delete reports an image in use
 		}
 	}
 	err = s.API.DeleteTemplate(ctx, img.TemplateID)

@@ -269,6 +269,8 @@ func (c *container) prepareRemoval(ctx context.Context, force bool) error {
 	switch {
 	case c.isRemoved():
 		return noSuchContainer(c.id)
+	case err != nil && !force && c.failed() == nil:
+		return err // The container may be running.
 	case err != nil:
 		return nil //nolint:nilerr // a container that has failed can be removed
 	case state.Running && !force:
@@ -299,7 +301,10 @@ func (c *container) autoRemove(done func()) {
 func (c *container) remove() error {
 	ctx, api, id := c.s.ctx, c.s.API, c.sandbox.SandboxID
 	labels := maps.Clone(c.sandbox.Labels)
-	labels[labelRemoved] = "true"
+	labels[labelRemoved] = strconv.Itoa(exitKilled)
+	if state := c.current(); !state.Running {
+		labels[labelRemoved] = strconv.Itoa(state.ExitCode)
+	}
 	_, err := retry(ctx, patience, func() (struct{}, error) {
 		_, err := api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Labels: &labels})
 		if transient(err) && !errors.Is(err, fault.HostUnreachable) {

@@ -113,9 +113,9 @@ func (c *container) serveLogs(w http.ResponseWriter, r request) error {
 	out := output{w, c.Config.Tty}
 	w.Header().Set("Content-Type", out.contentType())
 	flush := http.NewResponseController(w).Flush
-	_ = flush()                                                                           // the client may have left
-	_ = q.copy(r.Context(), reader, r.flag("follow") && reader.State.Running, out, flush) // only a failure of Paddock is reported
-	if err := c.failed(); err != nil {
+	_ = flush() // the client may have left
+	err = q.copy(r.Context(), reader, r.flag("follow") && reader.State.Running, out, flush)
+	if err := reader.cutShort(err); err != nil {
 		out.fail(err)
 		_ = flush()
 		panic(http.ErrAbortHandler)

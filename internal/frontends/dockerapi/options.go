@@ -99,7 +99,7 @@ func (b *createBody) check() error {
 		return refuse("restart policies", "use `docker wait` and `docker start`")
 	case h.LogConfig.Type != "" && h.LogConfig.Type != logDriver:
 		return refuse("the log driver "+h.LogConfig.Type, "read the log with `docker logs`")
-	case h.MemorySwappiness != nil && *h.MemorySwappiness > 0, h.MemorySwap > h.Memory:
+	case h.MemorySwappiness != nil && *h.MemorySwappiness > 0, h.MemorySwap > h.Memory, h.MemorySwap < 0:
 		return refuse("swap", "use --memory alone")
 	case min(h.Memory, h.ShmSize, h.NanoCpus, h.CpuPeriod) < 0:
 		return invalid("a size must not be negative")

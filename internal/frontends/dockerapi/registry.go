@@ -21,7 +21,7 @@ const (
 	labelKind    = "paddock.docker" // always "container"
 	labelID      = "paddock.docker.id"
 	labelName    = "paddock.docker.name"
-	labelRemoved = "paddock.docker.removed" // set before a removal, so that other servers do not take it for a failure
+	labelRemoved = "paddock.docker.removed" // the exit code; set before a removal, so that other servers do not take it for a failure
 )
 
 const (

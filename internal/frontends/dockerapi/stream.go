@@ -74,6 +74,12 @@ func hijack(w http.ResponseWriter, r request, terminal bool) (*hijacked, error) 
 	return h, nil
 }
 
+// hungUp reports whether the client has closed its end, which makes even an empty write fail.
+func (h *hijacked) hungUp() bool {
+	_, err := h.conn.Write(nil)
+	return err != nil
+}
+
 // close ends the stream. Closing a socket with unread input would reset it, and the client would report an error.
 func (h *hijacked) close() {
 	if half, ok := h.conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {

@@ -262,6 +262,7 @@ func (c *container) supervise(p *process, sub *subscriber) {
 		defer c.mu.Unlock()
 		c.setAdmits(false, func() { c.g.signalAll(syscall.SIGKILL) })
 		c.main = nil
+		c.changed.Broadcast()
 	}()
 	for {
 		select {

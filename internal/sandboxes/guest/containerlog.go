@@ -64,7 +64,7 @@ func (c *container) appendOutput(e *envdpb.ProcessEvent_DataEvent) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !c.log.makeRoom() {
+	for !c.log.makeRoom() && c.main != nil { // After the exit, only what the pipes hold is left, and no reader may delay the status.
 		c.changed.Wait()
 	}
 	c.log.entries = append(c.log.entries, entry)

@@ -47,6 +47,17 @@ case_run() {
 	expect 0 'A HOME HOSTNAME PATH' sh -c 'docker run --rm -e A=1 "$IMAGE" env | cut -d= -f1 | sort | xargs'
 }
 
+case_options() {
+	expect 1 '*Read-only file system' docker run --rm --read-only "$IMAGE" sh -c 'touch /tmp/a && touch /work/a'
+	expect 1 '*not permitted' docker run --rm --cap-drop CHOWN --security-opt no-new-privileges "$IMAGE" chown ann /work
+	expect 0 '*search example.test*' docker run --rm --dns-search example.test "$IMAGE" cat /etc/resolv.conf
+	expect 0 '* 32768 *' docker run --rm --shm-size 32m "$IMAGE" df -k /dev/shm
+	sleeper quits --stop-signal USR1
+	expect 0 quits docker stop quits
+	expect 0 'exited 138' state quits
+	docker rm quits >/dev/null
+}
+
 case_entrypoint() {
 	expect 0 '*entry default yes ann /work' docker run --rm "$ENTRY"
 	expect 0 'entry a b no root /tmp' docker run --rm -e FROM_IMAGE=no -u root -w /tmp "$ENTRY" a b
@@ -126,6 +137,10 @@ case_stop() {
 	wait $!
 	expect 0 137 echo $?
 	docker rm deaf >/dev/null
+	# A client that does not read must not delay a kill.
+	docker run --name stalled "$IMAGE" yes | (read -r _ && sleep 3 && docker kill stalled >killed; cat >/dev/null)
+	expect 0 stalled cat killed
+	docker rm stalled >/dev/null
 	sleeper brief --rm
 	expect 0 brief docker stop brief
 	eventually gone brief
@@ -173,6 +188,9 @@ case_copy() {
 	expect 0 $'one\none\n751' docker start -a files
 	expect 0 '' docker cp -q files:/work/tree back
 	expect 0 '' diff -r --no-dereference tree back
+	expect 0 '' docker cp -q files:/work/tree/. contents
+	expect 0 '' diff -r --no-dereference tree contents
+	expect 0 '' bash -o pipefail -c 'docker cp files:/ - | tar t >/dev/null'
 	expect 0 'sub/ sub/file' sh -c 'docker cp files:/work/tree/sub/ - | tar t | xargs'
 	expect 0 './ ./file' sh -c 'docker cp files:/work/tree/sub/. - | tar t | xargs'
 	expect 0 one sh -c 'docker cp -L files:/work/tree/link - | tar xO'
