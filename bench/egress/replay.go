@@ -12,7 +12,7 @@ import (
 
 // replay compares sandboxes that replay a file with the same number that download it directly from a server on this machine.
 func (s *setup) replay() []bench.Figure {
-	const sandboxes, connections = 10, 5
+	const sandboxes, connections = 2, 25
 	create := func(flags ...string) string {
 		return strings.TrimSpace(s.Must(append([]string{"sandbox", "create", cluster.Template, "--memory", "256Mi", "--disk", "64Mi"}, flags...)...))
 	}

@@ -16,8 +16,10 @@ mirror=packages.` + Domain + `
 echo "deb http://$mirror/debian trixie main" >/etc/apt/sources.list
 apt-get update -qq -o Acquire::Languages=none
 apt-get install -qqy python3-setuptools-whl
-apt-get download -qq python3-pip-whl
-dpkg-deb -x python3-pip-whl_*.deb .
+apt-get download -qq python3-pip-whl ca-certificates # Installing them would upgrade the image's C library.
+for deb in *.deb; do dpkg-deb -x "$deb" .; done
+mkdir -p /etc/ssl/certs
+cat usr/share/ca-certificates/mozilla/* >>/etc/ssl/certs/ca-certificates.crt
 python3 "$(echo usr/share/python-wheels/pip-*.whl)/pip" install -q --trusted-host $mirror --index-url http://$mirror/simple --target site setuptools
 python3 -m zipfile -e /usr/share/python-wheels/setuptools-*.whl unpacked
 cmp site/setuptools/__init__.py unpacked/setuptools/__init__.py
