@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/dockerharnesses/testbed"
 	"github.com/paddock-dev/paddock/test/dockerrig"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // waitBeforeResults stops pytest after its tests and before it prints their results, until the file /tmp/go exists.
@@ -61,7 +62,7 @@ func TestFailuresAreNoWrongAnswers(t *testing.T) {
 		{"host-lost", fails, func(t *testing.T, c *cluster.Cluster, s client.Sandbox) {
 			c.Process(s.HostID).Kill()
 			killRuntime(t, s)
-			must(t, c.Master.RemoveHost(t.Context(), s.HostID, true))
+			testkit.EventuallySucceeds(t, "the removal of the silent host", func() error { return c.Master.RemoveHost(t.Context(), s.HostID, true) })
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
