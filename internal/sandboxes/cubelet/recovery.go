@@ -32,9 +32,13 @@ func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 	if err := c.ledger.snapshots.Open(); err != nil {
 		return err
 	}
-	for i := range entries {
-		if err := c.saved.RecoverAutosave(ctx, &entries[i], "while its host was down"); err != nil {
-			return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", entries[i].ID)
+	for i, before := range entries {
+		err := c.saved.RecoverAutosave(ctx, &entries[i], "while its host was down")
+		if err == nil && before.Saved == nil && entries[i].Saved != nil {
+			err = noteRecovery(before, c.journal.Path(before.BoxID()))
+		}
+		if err != nil {
+			return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", before.ID)
 		}
 	}
 	markReusedNetworks(entries)

@@ -236,6 +236,31 @@ func TestAutosaveIncludesVolumesAndSurvivesFailedInstalls(t *testing.T) {
 	b.mustHaveNoVolumes()
 }
 
+func TestAnAutosaveOfARecordingMarksItsEgressLog(t *testing.T) {
+	t.Parallel()
+	a, b, store := newFixture(t), newFixture(t).open().withImage(), newStateStore(t)
+	a.cfg.Cubelet.OnStop, a.cfg.Cubelet.AutosaveInterval = "keep", 24*time.Hour
+	r := volumeRequest("runsc", id.New(sandbox.VolumePrefix), true)
+	r.Volumes[0].Target, r.Downloads = "", &hostpb.Downloads{Task: "task"}
+	box := a.open().withImage().create(r).GetSandboxId()
+	wantMark := func(f *fixture, when string, want bool) {
+		log, err := f.host.GetEgressLog(f.ctx(), &hostpb.GetEgressLogRequest{SandboxId: box})
+		check(t, err)
+		if got := len(log.GetEntries()) == 1 && log.GetEntries()[0].GetDownload() == "failed"; got != want {
+			t.Errorf("%s, the log is %v", when, log)
+		}
+	}
+	check(t, a.pause(box, 2, false))
+	check(t, a.resume(box, 3)) // makes the first autosave
+	wantMark(a, "after a pause", false)
+	check(t, store.install(b, store.upload(a, transfer.Autosave, box, 3), 3))
+	wantMark(b, "on another host", true)
+	a.losePower(box)
+	wantMark(a.open(), "after a power loss", true)
+	a.delete(box)
+	b.delete(box)
+}
+
 func TestSandboxMovesToAHostThatRejectedItsCreate(t *testing.T) {
 	t.Parallel()
 	a, b, store, r := newFixture(t).open().withImage(), newFixture(t).open().withImage(), newStateStore(t), request()

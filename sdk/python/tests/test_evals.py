@@ -10,8 +10,10 @@ from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeo
 from paddock_sandbox._evals import once as once_module
 from paddock_sandbox._evals import single, templates
 from paddock_sandbox._evals.container import Exec, NotStartedError
+from paddock_sandbox._evals.frozen import Frozen
 from paddock_sandbox._evals.lease import Size, policy
 from paddock_sandbox._evals.once import Name, once
+from paddock_sandbox._evals.record import Record
 from paddock_sandbox._evals.service import DOCKER, Service, ServiceStoppedError
 from paddock_sandbox._evals.tree import Tree
 
@@ -159,3 +161,25 @@ async def test_a_service_that_stopped_with_its_daemon_is_a_failure(log: str, exp
                 break
         with pytest.raises(expected):
             await Service(box, "c").run(Exec(["id"]), 1000)
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("failed", [False, True])
+async def test_a_recording_waits_for_the_verdict(monkeypatch: pytest.MonkeyPatch, failed: bool) -> None:
+    finished: list[tuple[Frozen, bool]] = []
+
+    async def finish(frozen: Frozen, client: AsyncClient, complete: bool) -> None:
+        finished.append((frozen, complete))
+
+    monkeypatch.setattr(Frozen, "finish", finish)
+    record, agent, verifier = Record(object()), Frozen.of("volume", None, (), "task"), Frozen.of("volume", None, (), "task.verifier1")
+    assert agent
+    assert verifier
+    async with AsyncClient() as client:
+        await record.finish_recording(client, agent, True)
+        assert not finished
+        record.judged = True
+        if failed:
+            record.fail(RuntimeError("the tests have failed after a miss"))
+        await record.finish_recording(client, verifier, True)
+    assert finished == [(agent, not failed), (verifier, not failed)]

@@ -2,14 +2,18 @@ package egress
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
 func TestFloodDoesNotEraseOtherKindsOfEntries(t *testing.T) {
@@ -55,5 +59,40 @@ func TestNameWithPrivateAddressGetsAdvice(t *testing.T) {
 	o := explain(network.Event{Name: "db.example", Blocked: true, Unreachable: true}, network.Policy{})
 	if o.AllowOut != "" || !strings.Contains(o.Reason, "allow the address") {
 		t.Errorf("got %+v", o)
+	}
+}
+
+func TestAnAllowedPortThatARecordingCutsOffIsAMiss(t *testing.T) {
+	const name = "repo.example"
+	policy := network.Policy{
+		CheckNames: true, AllowNames: []netpolicy.Domain{name}, AllowPorts: []netpolicy.Endpoint{{Name: name, Port: 8443}},
+		Downloads: &netpolicy.Downloads{Task: "task"},
+	}
+	for port, want := range map[uint16]string{8443: client.DownloadMissed, 22: ""} {
+		e := network.Event{Protocol: "tcp", Name: name, To: netip.AddrPortFrom(netpolicy.Placeholder(name), port), Blocked: true}
+		if o := explain(e, policy); o.Download != want {
+			t.Errorf("port %d: got %+v, want the download to be %q", port, o, want)
+		}
+	}
+}
+
+func TestAnUnusedConnectionIsAMissUnlessItsNameHadARequest(t *testing.T) {
+	a := &attachment{log: sandboxLog{dir: t.TempDir()}}
+	a.policy.Store(&network.Policy{Internet: true, Downloads: &netpolicy.Downloads{Task: "task", Live: []netpolicy.Domain{"live.example"}}})
+	m := &Manager{attached: map[string]*attachment{"sandbox": a}}
+	unused := func(name string) egressproxy.Entry {
+		return egressproxy.Entry{Name: name, Port: 443, Verdict: egressproxy.Failed, Reason: egressproxy.ReasonUnused, Connections: 1}
+	}
+	served := egressproxy.Entry{Name: "spare.example", Port: 443, Verdict: egressproxy.Allowed, Connections: 1}
+	m.record("sandbox", []egressproxy.Entry{unused("spare.example"), served, unused("live.example")})
+	m.record("sandbox", []egressproxy.Entry{unused("spare.example"), unused("rejected.example")})
+	var missed []string
+	for _, e := range a.log.read().GetEntries() {
+		if e.GetDownload() == client.DownloadMissed {
+			missed = append(missed, e.GetName())
+		}
+	}
+	if len(missed) != 1 || missed[0] != "rejected.example" {
+		t.Errorf("the misses are %v, want only rejected.example", missed)
 	}
 }

@@ -30,7 +30,7 @@ func explain(e network.Event, policy network.Policy) outcome {
 	ip, query := e.To.Addr(), !e.To.IsValid()
 	o := outcome{Name: cmp.Or(string(e.Name), ip.String()), Port: e.To.Port(), Protocol: e.Protocol, Verdict: blocked, Reason: egressproxy.ReasonPolicy}
 	switch {
-	case policy.Downloads != nil && e.Blocked && e.Protocol == "tcp" && o.Port != 53 && frozenOut(ip, policy):
+	case policy.Downloads != nil && e.Blocked && e.Protocol == "tcp" && o.Port != 53 && frozenOut(e, policy):
 		o.Reason, o.Download = egressproxy.ReasonFrozen, client.DownloadMissed
 	case policy.Upstream.ResolvesNames && netpolicy.Placeholders.Contains(ip) && (e.Protocol != "udp" || o.Port != 80 && o.Port != 443):
 		o.Verdict, o.Reason = string(egressproxy.Failed), "only the upstream proxy resolves this name, and it serves only TCP ports 80 and 443"
@@ -63,9 +63,11 @@ func explain(e network.Event, policy network.Policy) outcome {
 	return o
 }
 
-// frozenOut reports whether only the sandbox's recording keeps it from ip.
-func frozenOut(ip netip.Addr, policy network.Policy) bool {
-	return policy.AllowsByDefault() && netpolicy.Placeholders.Contains(ip) || policy.Reaches(ip) && !policy.ListsAddress(ip)
+// frozenOut reports whether only the sandbox's recording keeps it from the destination of e.
+func frozenOut(e network.Event, policy network.Policy) bool {
+	ip := e.To.Addr()
+	listed := slices.Contains(policy.PortsOf(e.Name), e.To.Port()) || !policy.CheckNames && e.Name.In(policy.AllowNames)
+	return (policy.AllowsByDefault() || listed && policy.Freezes(e.Name)) && netpolicy.Placeholders.Contains(ip) || policy.Reaches(ip) && !policy.ListsAddress(ip)
 }
 
 // NoteInterruption logs that a sandbox with a recording has run while the proxy or its log did not.
@@ -73,6 +75,14 @@ func (m *Manager) NoteInterruption(n network.Network) {
 	if a := m.find(n.IP); a != nil {
 		a.log.add(time.Now(), interruption())
 	}
+}
+
+// NoteRecovery logs that a sandbox with a recording has gone back to an autosave, so that its log in dir may lack
+// misses. The sandbox must not be attached.
+func NoteRecovery(dir string) error {
+	log := sandboxLog{dir: dir}
+	log.add(time.Now(), interruption())
+	return log.save(true)
 }
 
 func interruption() entry {
@@ -96,8 +106,22 @@ func (m *Manager) record(ip string, entries []egressproxy.Entry) {
 		if e.URL != "" || e.Port == 0 || policy.Downloads != nil && e.Name == "" || policy.Freezes(netpolicy.Domain(e.Name)) {
 			o.Download, o.URL = e.DownloadProblem(), e.URL
 		}
+		if e.Reason == egressproxy.ReasonUnused && policy.Freezes(netpolicy.Domain(e.Name)) && !a.hasRequested(e, entries) {
+			o.Download = client.DownloadMissed
+		}
 		a.log.add(e.Time, entry{outcome: o, Connections: e.Connections, Sent: e.Sent, Received: e.Received, Secrets: e.Secrets})
 	}
+}
+
+// hasRequested reports whether the log or the newest entries have a request to the destination of e. If they have none,
+// a connection without a request was no spare one: the program has probably rejected the proxy's certificate.
+func (a *attachment) hasRequested(e egressproxy.Entry, newest []egressproxy.Entry) bool {
+	isRequest := func(o outcome) bool {
+		return o.Name == e.Name && o.Port == e.Port && (o.Verdict == allowed || o.URL != "")
+	}
+	return a.log.has(isRequest) || slices.ContainsFunc(newest, func(n egressproxy.Entry) bool {
+		return isRequest(outcome{Name: n.Name, Port: n.Port, Verdict: string(n.Verdict), URL: n.URL})
+	})
 }
 
 func nameOrAddress(name string, ip netip.Addr) string {

@@ -111,6 +111,19 @@ func (l *sandboxLog) add(at time.Time, more entry) {
 	e.Last, l.dirty = at, true
 }
 
+// has reports whether the outcome of any entry matches.
+func (l *sandboxLog) has(matches func(outcome) bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.loadLocked()
+	for o := range l.entries {
+		if matches(o) {
+			return true
+		}
+	}
+	return false
+}
+
 // evictLocked removes the oldest entry of the most numerous kind, so that a flood of blocked attempts
 // cannot erase what a sandbox has reached, nor other traffic where its secrets went.
 func (l *sandboxLog) evictLocked() {

@@ -42,6 +42,9 @@ func (x *frozenRequest) record() error {
 	if !storable {
 		return unstorable(response.StatusCode)
 	}
+	if e.Status == http.StatusOK && response.ContentLength < 0 && len(response.TransferEncoding) == 0 {
+		return errUnframed
+	}
 	draft, err := x.dir.NewDraft()
 	if err != nil {
 		return x.storageRefusal(err)
@@ -74,8 +77,9 @@ func (s *sandbox) awaitTurn(ctx context.Context, key recording.Key) (release fun
 }
 
 // fetch sends the proxy's own request. Of the program's fields it has only two, so no cookie or key can shape the response.
+// It does not ask the server to close the connection, because some servers would then not mark the end of the body.
 func (x *frozenRequest) fetch(conn *serverConn) (*http.Response, error) {
-	r := &request{method: http.MethodGet, target: x.uri, header: fields{"Host: " + string(x.name), "Accept-Encoding: identity", "Connection: close"}}
+	r := &request{method: http.MethodGet, target: x.uri, header: fields{"Host: " + string(x.name), "Accept-Encoding: identity"}}
 	for _, name := range []string{"Accept", "User-Agent"} {
 		for _, value := range x.r.Header[name] {
 			r.header = append(r.header, name+": "+value)

@@ -19,6 +19,9 @@ const maxLoggedURL = 512 // bytes
 // ReasonFrozen is the Reason for traffic that a policy allows, but that cannot be recorded or replayed.
 const ReasonFrozen = "only HTTP and HTTPS requests to a name can be recorded or replayed; make the domain live, or allow the address"
 
+// ReasonUnused is the Reason for a decrypted connection without a request. It was a spare one, or the program rejected the certificate.
+const ReasonUnused = "the program sent no request; if it rejected the proxy's certificate, " + trustRemedy
+
 // A miss is never 404 or 410, which programs take for a real answer and remember. Nor is it 5xx, which they retry for minutes.
 var (
 	errMiss        = &refusal{Blocked, http.StatusForbidden, "the recording does not have this download"}
@@ -29,6 +32,7 @@ var (
 	errLongRequest = &refusal{Blocked, http.StatusForbidden, "the URL or the Accept header is too long for a recording"}
 	errMixed       = &refusal{Blocked, http.StatusMisdirectedRequest, "recorded and live domains need separate connections, and recorded ones need HTTP/1"}
 	errPartial     = &refusal{Failed, http.StatusBadGateway, "the server sent only a part of the body, which was not recorded"}
+	errUnframed    = &refusal{Failed, http.StatusBadGateway, "the response has neither a length nor chunks, so it may be incomplete and was not recorded; make the domain live"}
 
 	errNoTask      = &refusal{Failed, http.StatusForbidden, "the recording does not have this task"}
 	errDamaged     = &refusal{Failed, http.StatusForbidden, "the recording is damaged: a body or the task's index has changed or is missing"}

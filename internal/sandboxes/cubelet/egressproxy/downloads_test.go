@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -215,5 +216,40 @@ func TestRecordingThroughTheUpstreamProxy(t *testing.T) {
 	}
 	if content := contentOf(t, dir); len(tunnels) != 1 || strings.Contains(content, "Basic") {
 		t.Errorf("after %d tunnels, the volume has %s", len(tunnels), content)
+	}
+}
+
+func TestARecordingServesOnlyAllowedNames(t *testing.T) {
+	w, dir := newWorld(t), newVolume(t, "1m")
+	w.frozen(dir, "task", "").want("GET http://cdn.test/file", "cdn.test/file")
+	for _, version := range []string{"", "v1"} {
+		for _, policy := range []netpolicy.Policy{
+			{Allow: []netip.Prefix{netip.MustParsePrefix(otherIP + "/32")}},
+			{Internet: true, Deny: []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")}},
+			{AllowPorts: []netpolicy.Endpoint{{Name: "cdn.test", Port: 22}}},
+		} {
+			b := w.frozen(dir, "task", version)
+			policy.Downloads = b.Policy.Downloads
+			b.Policy = policy
+			b.set(token)
+			b.want("GET http://cdn.test/file", errPolicy.reason)
+			b.want("GET https://cdn.test/file", "access denied")
+			b.Policy.AllowNames = []netpolicy.Domain{"cdn.test"}
+			b.set(token)
+			b.want("GET http://cdn.test/file", "cdn.test/file")
+		}
+	}
+}
+
+func TestABodyWithoutAMarkedEndIsNotRecorded(t *testing.T) {
+	w, dir := newWorld(t), newVolume(t, "1m")
+	w.mux.HandleFunc("/unframed", func(out http.ResponseWriter, _ *http.Request) {
+		out.Header().Set("Transfer-Encoding", "identity") // The server then ends the body by closing the connection.
+		fmt.Fprint(out, "the first half")
+	})
+	w.frozen(dir, "task", "").want("GET http://cdn.test/unframed", errUnframed.reason)
+	w.wantProblem("http://cdn.test/unframed", errUnframed, api.DownloadMissed)
+	if content := contentOf(t, dir); content != "" {
+		t.Errorf("the volume has %s", content)
 	}
 }

@@ -36,7 +36,7 @@ var (
 	errNoAuthority = &refusal{Failed, http.StatusServiceUnavailable, "the host has no valid certificate authority for this sandbox"}
 	errHandshake   = &refusal{Failed, http.StatusBadRequest, "the TLS handshake timed out, or the program offers no supported version or cipher"}
 	errDistrust    = &refusal{Failed, http.StatusBadRequest, "the program rejected the proxy's certificate: " + trustRemedy}
-	errUnused      = &refusal{Failed, http.StatusBadRequest, "the program sent no request; if it rejected the proxy's certificate, " + trustRemedy}
+	errUnused      = &refusal{Failed, http.StatusBadRequest, ReasonUnused}
 	errNoRequest   = &refusal{Failed, http.StatusBadRequest, "the program sent no valid request"}
 	errLookup      = &refusal{Failed, http.StatusBadGateway, "the name did not resolve"}
 	errConnect     = &refusal{Failed, http.StatusBadGateway, "the server is unreachable"}

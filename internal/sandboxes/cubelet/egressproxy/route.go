@@ -25,6 +25,10 @@ func (c *config) route(name netpolicy.Domain, dialed netip.AddrPort) (target, er
 	p := &c.Policy
 	byName, byAddress := target{name: name, port: dialed.Port()}, target{ip: dialed.Addr(), port: dialed.Port()}
 	switch {
+	case p.Freezes(name): // A replay resolves no name, so in neither mode can an address rule allow one.
+		if p.AllowsName(name, dialed.Port()) {
+			return byName, nil
+		}
 	case c.decrypts(name, dialed), p.Downloads != nil && name != "": // A live name must not lead to an address of the sandbox's choice.
 		if p.Resolves(name) {
 			return byName, nil

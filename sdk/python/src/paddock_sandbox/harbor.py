@@ -252,10 +252,7 @@ class PaddockEnvironment(BaseEnvironment):
                 if keep:
                     self.logger.warning("The sandbox %s remains until you delete it", lease.box.id)
             if client and frozen:
-                try:
-                    await frozen.finish(client, complete and not self._record.failure)
-                except PaddockError as error:
-                    self._record.fail(error)
+                await self._record.finish_recording(client, frozen, complete)
         finally:
             for command in self._commands:
                 command.cancel()
@@ -294,7 +291,8 @@ class PaddockEnvironment(BaseEnvironment):
             self._record.fail(error)
         files = [file for file in (self.trial_paths.reward_json_path, self.trial_paths.reward_text_path) if file.is_file()]
         is_latest = self._number == self._record.environments - 1  # Otherwise the reward is that of a separate verifier.
-        if (doubt := frozen.doubt()) and is_latest and files and not _passed(files[0].read_text(errors="replace")):
+        self._record.judged |= is_latest and bool(files)
+        if (doubt := frozen.doubt() or self._record.unrecorded) and is_latest and files and not _passed(files[0].read_text(errors="replace")):
             self._record.fail(doubt)
         elif frozen.records:
             self._record.unrecorded = self._record.unrecorded or doubt
@@ -311,7 +309,7 @@ class PaddockEnvironment(BaseEnvironment):
         yield
         async with self._never_scored():
             await frozen.read_log(container.box)
-            self._tested = True
+            self._tested = self._record.judged = True
             if doubt := frozen.doubt() or self._record.unrecorded:
                 reward = await container.run(Exec(["sh", "-c", _READ_REWARD], user="root"), _MAX_OUTPUT)
                 if not _passed(reward.stdout):

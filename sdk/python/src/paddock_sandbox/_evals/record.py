@@ -6,9 +6,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from weakref import WeakValueDictionary
 
+from .._client import AsyncClient
 from .._errors import InvalidError, PaddockError
 from .._http import Json
 from .._sandbox import AsyncSandbox
+from .frozen import Frozen
 
 FILE_NAME = "paddock.json"
 
@@ -30,6 +32,9 @@ class Record:
         self.environments = 0
         self.unrecorded: PaddockError | None = None
         """What an earlier sandbox of a recording trial could not download. It becomes the failure unless the tests pass."""
+        self.judged = False
+        """Whether any tests of the trial have run."""
+        self._unmerged: list[Frozen] = []
 
     @classmethod
     def of(cls, trial: object) -> "Record":
@@ -44,6 +49,17 @@ class Record:
     def check(self) -> None:
         if self.failure:
             raise RuntimeRequestError(str(self.failure)) from self.failure
+
+    async def finish_recording(self, client: AsyncClient, frozen: Frozen, complete: bool) -> None:
+        """Merges nothing before tests have run. The agent's sandbox ends before a separate verifier starts, so its recording waits."""
+        self._unmerged.append(frozen)
+        if complete and not self.failure and not self.judged:
+            return
+        while self._unmerged:
+            try:
+                await self._unmerged.pop(0).finish(client, complete and not self.failure)
+            except PaddockError as error:
+                self.fail(error)
 
     @contextmanager
     def copying(self) -> Iterator[None]:
