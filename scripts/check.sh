@@ -38,7 +38,7 @@ interpreter_kernel() (
 python_tests() (
 	PATH=$TOOLS/python/bin:$PATH
 	ruff check --no-cache test && ruff format --no-cache --diff test || exit
-	others=(--no-cache --config test/ruff.toml bench/e2b internal/templates/starter/files/desktop)
+	others=(--no-cache --config test/ruff.toml bench/docker bench/e2b internal/templates/starter/files/desktop)
 	ruff check "${others[@]}" && ruff format --diff "${others[@]}"
 )
 manual() (
