@@ -19,7 +19,7 @@ var otherFlags = map[string]string{
 	"docs/guides/container.md":          "--env --network --privileged --publish --stop-timeout --tmpfs --volume",
 	"docs/guides/evaluation-results.md": "--ek",
 	"docs/guides/evaluations.md":        "--env --environment-build-timeout-multiplier",
-	"docs/guides/inspect.md":            "--sandbox --solver",
+	"docs/guides/inspect.md":            "--model --sandbox --solver",
 	"docs/guides/kubernetes.md":         "--set",
 	"docs/interoperability.md":          "--containerport",
 	"docs/reference/agents.md":          "--token",

@@ -38,7 +38,7 @@ func startForRecordings(t *testing.T, o cluster.Options, sizes ...string) backen
 	o.Defaults = true
 	c := cluster.Start(t, o)
 	b := backend{server: server{c, c.Registry + "/tasks:latest"}, env: []string{
-		installSDK(t), "PADDOCK_ADDRESS=http://" + c.Getenv("PADDOCK_MASTER_LISTEN"), "PADDOCK_API_KEY=" + c.APIKey,
+		service.PythonSDK(t), "PADDOCK_ADDRESS=http://" + c.Getenv("PADDOCK_MASTER_LISTEN"), "PADDOCK_API_KEY=" + c.APIKey,
 	}}
 	for _, size := range append(sizes, "CPUS=0.5") {
 		b.env = append(b.env, "PADDOCK_EVAL_DEFAULT_"+size)
