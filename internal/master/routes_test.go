@@ -92,6 +92,8 @@ var contract = []string{
 	"POST /cube/template/jobs/{job_id}/cancel apiKey",
 	"POST /cube/template/migrate apiKey",
 	"POST /cube/template/redo apiKey",
+	"POST /cube/template/pull apiKey",
+	"GET /cube/template/pull apiKey",
 	"POST /internal/fake_create apiKey",
 	"PUT /internal/sandbox/preload apiKey",
 	"POST /internal/meta/nodes/register hostToken",

@@ -18,9 +18,9 @@ import (
 var withoutResult = regexp.MustCompile(`^(` + strings.Join([]string{
 	// These change nothing.
 	`.* (list|info|show|logs|wait)|(schedule|completion) .*|help|audit|events|webhook (deliveries|test)|whoami|version|usage|doctor|env|sim|image inspect|run (diff|egress)|sandbox (metrics|url|egress|queue|ssh-config)|model test|encryption-key status`,
-	`tpl (status|watch|build-status|build-watch|receipt|render)`,
+	`tpl (status|watch|build-status|build-watch|receipt|render)|volume downloads`,
 	// These are servers, or their output is that of another program.
-	`up|master|templatecenter|cubelet|proxy|e2b|cloud|controller|mcp|sandbox (port-forward|ssh|run|shell)|(run|workspace) shell|workspace exec`,
+	`up|master|templatecenter|cubelet|proxy|e2b|cloud|controller|mcp|docker|sandbox (port-forward|ssh|run|shell)|(run|workspace) shell|workspace exec`,
 	// These need a whole machine, a dead host, Debian's archive, an earlier runtime or the controller's lease.
 	`install|uninstall|host remove|volume restore|tpl starter|runtime retire|ctl .*`,
 	`encryption-key reset`, // needs a lost key
