@@ -44,6 +44,7 @@ var growing = map[string]string{
 	"/cube/lookup":                              "a search for a part of a name",
 	"/cube/installation/runtimes":               "the durable copies with memory",
 	"/cube/template/compat":                     "the templates",
+	"/cube/template/pull":                       "the templates of pulled images",
 	"/internal/meta/nodes/{node_id}/drain":      "one host's contents",
 	"/internal/meta/nodes/{node_id}/quarantine": "one host's contents",
 }
