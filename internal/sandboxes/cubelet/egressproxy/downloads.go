@@ -113,10 +113,12 @@ func (x *frozenRequest) identify() (err error) {
 	if !config.Policy.Freezes(x.name) {
 		return errMixed
 	}
-	if x.uri = r.RequestURI; r.URL.IsAbs() {
+	x.uri = r.RequestURI
+	if r.URL.IsAbs() {
 		x.uri = r.URL.RequestURI()
 	}
-	if x.uri = recording.Escape(x.uri); !strings.HasPrefix(x.uri, "/") {
+	x.uri = recording.Escape(x.uri)
+	if !strings.HasPrefix(x.uri, "/") {
 		return errTarget
 	}
 	x.key = recording.Key{Method: http.MethodGet, URL: scheme + string(x.name) + x.uri, Accept: recording.Escape(strings.Join(r.Header["Accept"], ", "))}

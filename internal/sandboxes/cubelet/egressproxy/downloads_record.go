@@ -104,7 +104,8 @@ func (x *frozenRequest) fetch(conn *serverConn) (*http.Response, error) {
 	for err == nil && response.StatusCode/100 == 1 {
 		response, err = http.ReadResponse(in, nil)
 	}
-	if limited.N = math.MaxInt64; err != nil {
+	limited.N = math.MaxInt64
+	if err != nil {
 		return nil, errResponse
 	}
 	if conn.via != nil && proxywire.FromProxy(response.StatusCode, response.Header) {

@@ -81,7 +81,8 @@ func (s *server) execute(c command, logs map[string][]Entry) error {
 			sb = newSandbox(s)
 			s.sandboxes[c.ID] = sb
 		}
-		if c.Set.Listener = listener; dir != nil {
+		c.Set.Listener = listener
+		if dir != nil {
 			sb.useRecording(dir, *c.Set)
 		}
 		return sb.configure(*c.Set)

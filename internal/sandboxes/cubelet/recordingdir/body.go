@@ -94,7 +94,8 @@ func (d *Dir) verify(ctx context.Context, f *os.File, e recording.Entry) error {
 			return errors.Join(err, ctx.Err())
 		}
 	}
-	if c.intact = hex.EncodeToString(sum.Sum(nil)) == e.SHA256; !c.intact {
+	c.intact = hex.EncodeToString(sum.Sum(nil)) == e.SHA256
+	if !c.intact {
 		return recording.ErrDamaged
 	}
 	return nil
