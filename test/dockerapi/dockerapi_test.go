@@ -25,11 +25,16 @@ type world struct {
 	entry string // the same with an entrypoint, a user, a variable and a directory
 }
 
-func newWorld(t *testing.T, o cluster.Options) world {
+func needClients(t *testing.T) {
 	t.Helper()
 	if os.Getenv("TEST_REAL") == "" {
 		t.Skip("needs Docker's clients: run make test-all SHARD=docker-api")
 	}
+}
+
+func newWorld(t *testing.T, o cluster.Options) world {
+	t.Helper()
+	needClients(t)
 	c := cluster.Start(t, o)
 	w := world{c, c.Registry + "/box:1", c.Registry + "/entry:1"}
 	dockerrig.PushBusybox(t, w.image, v1.Config{Cmd: []string{"sh"}})

@@ -119,6 +119,9 @@ func (c *container) use() error {
 	if !c.used && c.failure != nil {
 		c.s.recordFailure(c.name, c.failure)
 	}
+	if !c.used && !c.removed {
+		c.s.followDownloads(c, "")
+	}
 	c.used = true
 	return c.unusable()
 }

@@ -67,7 +67,7 @@ func (s *Server) createContainer(w http.ResponseWriter, r request) error {
 }
 
 // create makes a sandbox, and has its guest hold the container.
-func (s *Server) create(ctx context.Context, name string, body *createBody) (*container, error) {
+func (s *Server) create(ctx context.Context, name string, body *createBody) (c *container, err error) {
 	img, err := s.findImage(ctx, body.Image)
 	if err != nil {
 		return nil, err
@@ -90,6 +90,15 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (*co
 	req.RequestID = "docker-" + id[:32]
 	req.Name = sandboxName(name)
 	req.Labels = map[string]string{labelKind: "container", labelID: id, labelName: name}
+	var part string
+	defer func() {
+		if c == nil {
+			s.deletePart(part)
+		}
+	}()
+	if req.NamedVolumes, part, err = s.recordingFor(ctx, body, img); err != nil {
+		return nil, err
+	}
 	created, err := retry(ctx, max(patience, s.Wait), func() (client.SandboxResponse, error) { return s.API.CreateSandbox(ctx, req) })
 	if err != nil {
 		if ctx.Err() != nil || transient(err) {
@@ -97,7 +106,7 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (*co
 		}
 		return nil, s.explainCreate(ctx, err, name, body)
 	}
-	c := s.newContainer(created.Sandbox)
+	c = s.newContainer(created.Sandbox)
 	var record containerlink.Record
 	if err = checkSize(&d.Host, created.Sandbox); err == nil {
 		err = c.guest.call(ctx, containerlink.PathCreate, spec, &record)
@@ -111,6 +120,7 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (*co
 		return nil, err
 	}
 	c = s.register(c)
+	s.followDownloads(c, part)
 	return c, c.use()
 }
 

@@ -257,7 +257,7 @@ func (s *Server) removeContainer(w http.ResponseWriter, r request) error {
 			return err
 		}
 	}
-	if err := c.remove(); err != nil {
+	if err := c.remove(s.ctx); err != nil {
 		return err
 	}
 	return reply(w, http.StatusNoContent, nil)
@@ -292,14 +292,15 @@ func (c *container) autoRemove(done func()) {
 	if c.await(c.s.ctx, func() bool { return c.state.Readers == 0 && c.execs == 0 }) != nil {
 		return
 	}
-	if err := c.remove(); err != nil {
+	if err := c.remove(c.s.ctx); err != nil {
 		_ = c.lose(err) // a client may be waiting for the removal
 	}
 }
 
 // remove deletes the container's sandbox.
-func (c *container) remove() error {
-	ctx, api, id := c.s.ctx, c.s.API, c.sandbox.SandboxID
+func (c *container) remove(ctx context.Context) error {
+	api, id, downloads := c.s.API, c.sandbox.SandboxID, c.s.downloadsOf(c)
+	downloads.check()
 	labels := maps.Clone(c.sandbox.Labels)
 	labels[labelRemoved] = strconv.Itoa(exitKilled)
 	if state := c.current(); !state.Running {
@@ -319,6 +320,7 @@ func (c *container) remove() error {
 		return struct{}{}, err
 	})
 	if err == nil {
+		downloads.save()
 		c.forget()
 	}
 	return err

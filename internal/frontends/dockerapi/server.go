@@ -43,15 +43,19 @@ type Config struct {
 	Network           client.NetworkConfig
 	Wait              time.Duration // how long a create waits for capacity or quota
 	IgnoredCaps       []string      // capabilities that are dropped from requests
+	// Recording, unless it is nil, is the volume in which containers record their downloads or from which they replay
+	// them. The server names the task of each container after its image.
+	Recording *client.NamedVolumeMount
 
 	// Warn reports a problem that no response can carry. It is called concurrently.
 	Warn func(message string)
 }
 
-// Failure is a container that Paddock has failed.
+// Failure is a reason not to trust the results of a container.
 type Failure struct {
 	Container string // its name
 	Err       error
+	Missed    bool // the container asked for a download that its recording cannot give; otherwise Paddock has failed it
 }
 
 // Server serves Docker's API for one tenant.
@@ -64,12 +68,17 @@ type Server struct {
 	platform   string // of the hosts, such as "linux/amd64"
 	work       sync.WaitGroup
 
+	recordingBytes int64 // the size of the recording's volume
+	merges         sync.WaitGroup
+	merging        sync.Mutex // held while a part is merged into the recording
+
 	imageConfigs sync.Map // template ID to imageConfig
 	imageIDs     sync.Map // image ID to image
 
 	mu         sync.Mutex
 	containers map[string]*container // by ID
 	execs      map[string]*execution // by ID
+	downloads  map[string]*downloads // by the ID of their container
 	failures   []Failure
 	cleanups   int       // stops and removals in progress
 	lastCall   time.Time // when the last call began, or the last cleanup ended
@@ -88,12 +97,19 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{Config: c, tenant: caller.TenantID, tenantName: caller.Tenant, platform: limits.Platform, containers: map[string]*container{}, execs: map[string]*execution{}}
+	s := &Server{
+		Config: c, tenant: caller.TenantID, tenantName: caller.Tenant, platform: limits.Platform,
+		containers: map[string]*container{}, execs: map[string]*execution{}, downloads: map[string]*downloads{},
+	}
+	if err := s.checkRecording(ctx); err != nil {
+		return nil, err
+	}
 	s.ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	return s, nil
 }
 
-// Serve serves l and keeps the tenant's containers from expiring, until ctx ends. The containers keep running.
+// Serve serves l and keeps the tenant's containers from expiring, until ctx ends. The containers keep running,
+// except those that record their downloads.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	web := &http.Server{Handler: s, ReadHeaderTimeout: time.Minute, BaseContext: func(net.Listener) context.Context { return s.ctx }}
 	defer context.AfterFunc(ctx, func() { _ = web.Close() })()
@@ -106,6 +122,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	s.stop()
 	s.mu.Unlock()
 	s.work.Wait()
+	s.finishDownloads()
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
@@ -150,7 +167,7 @@ func (s *Server) beginCleanup() (done func()) {
 	}
 }
 
-// Failures returns the containers that Paddock failed while this server's clients used them.
+// Failures returns the failures and the misses of the containers that this server's clients have used.
 func (s *Server) Failures() []Failure {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,9 +176,16 @@ func (s *Server) Failures() []Failure {
 
 func (s *Server) recordFailure(name string, err error) {
 	s.mu.Lock()
-	s.failures = append(s.failures, Failure{name, err})
+	s.failures = append(s.failures, Failure{Container: name, Err: err})
 	s.mu.Unlock()
 	s.Warn("Paddock failed container " + name + ": " + err.Error())
+}
+
+func (s *Server) recordMiss(name string, err error) {
+	s.mu.Lock()
+	s.failures = append(s.failures, Failure{Container: name, Err: err, Missed: true})
+	s.mu.Unlock()
+	s.Warn("container " + name + " missed a download: " + err.Error())
 }
 
 // transientCodes are the faults after which the same call may succeed, once a part of Paddock is back or less busy.
@@ -172,12 +196,13 @@ var transientCodes = []*fault.Code{
 
 func transient(err error) bool { return err != nil && slices.Contains(transientCodes, fault.Of(err)) }
 
-// retry repeats a call of the master while its errors are transient, for at most limit after the first.
-func retry[T any](ctx context.Context, limit time.Duration, call func() (T, error)) (T, error) {
+// retry repeats a call of the master while its errors are transient or have one of the further codes, for at most limit
+// after the first.
+func retry[T any](ctx context.Context, limit time.Duration, call func() (T, error), further ...*fault.Code) (T, error) {
 	var failedAt time.Time
 	for delays := backoff.New(25*time.Millisecond, time.Second); ; {
 		result, err := call()
-		if err == nil || !transient(err) {
+		if err == nil || !transient(err) && !slices.Contains(further, fault.Of(err)) {
 			return result, err
 		}
 		if failedAt.IsZero() {

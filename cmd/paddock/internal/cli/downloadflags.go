@@ -32,30 +32,36 @@ func (d *DownloadFlags) AddTo(c *cobra.Command) {
 	f.StringSliceVar(&d.live, "live", nil, "with --record or --replay, reach this domain as usual and never store its responses")
 }
 
-// Apply adds the recording, if any, to a request that already has its volumes and its network policy.
-func (d *DownloadFlags) Apply(c *cobra.Command, r *client.SandboxCreateRequest) error {
+// Mount returns the recording that the flags name, or nil. Its task is empty unless they name that too.
+func (d *DownloadFlags) Mount(c *cobra.Command) (*client.NamedVolumeMount, error) {
 	records, replays := c.Flags().Changed("record"), c.Flags().Changed("replay")
 	switch {
 	case records && replays:
-		return fault.New(fault.InvalidInput, "--record and --replay cannot be combined")
+		return nil, fault.New(fault.InvalidInput, "--record and --replay cannot be combined")
 	case !records && !replays && len(d.live) > 0:
-		return fault.New(fault.InvalidInput, "--live needs --record or --replay")
+		return nil, fault.New(fault.InvalidInput, "--live needs --record or --replay")
 	case !records && !replays:
-		return nil
+		return nil, nil
 	}
 	name, task, named := strings.Cut(cmp.Or(d.record, d.replay), ":")
 	name, version, versioned := strings.Cut(name, "@")
-	if name == "" || versioned && (records || version == "") {
-		return fault.New(fault.InvalidInput, "write a recording as --record VOLUME[:TASK] or --replay VOLUME[@VERSION][:TASK]")
+	if name == "" || named && task == "" || versioned && (records || version == "") {
+		return nil, fault.New(fault.InvalidInput, "write a recording as --record VOLUME[:TASK] or --replay VOLUME[@VERSION][:TASK]")
 	}
-	if !named {
-		task = defaultTask
+	if _, err := netpolicy.ParseDownloads(cmp.Or(task, defaultTask), d.live); err != nil {
+		return nil, err
 	}
-	if _, err := netpolicy.ParseDownloads(task, d.live); err != nil {
+	return &client.NamedVolumeMount{Name: name, ReadOnly: replays, Version: version, Downloads: &client.Downloads{Task: task, Live: d.live}}, nil
+}
+
+// Apply adds the recording, if any, to a request that already has its volumes and its network policy.
+func (d *DownloadFlags) Apply(c *cobra.Command, r *client.SandboxCreateRequest) error {
+	mount, err := d.Mount(c)
+	if mount == nil {
 		return err
 	}
-	downloads := &client.Downloads{Task: task, Live: d.live}
-	r.NamedVolumes = append(r.NamedVolumes, client.NamedVolumeMount{Name: name, ReadOnly: replays, Version: version, Downloads: downloads})
+	mount.Downloads.Task = cmp.Or(mount.Downloads.Task, defaultTask)
+	r.NamedVolumes = append(r.NamedVolumes, *mount)
 	r.Network = cmp.Or(r.Network, &client.NetworkConfig{})
 	if r.Network.AllowInternetAccess == nil && len(r.Network.AllowOut) == 0 {
 		r.Network.AllowInternetAccess = new(true)

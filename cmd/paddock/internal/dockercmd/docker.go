@@ -20,15 +20,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
-// statusFailed is the exit status after Paddock has failed a container. Docker's CLI uses it for errors of its own.
+// statusFailed is the exit status after a failure or a miss of a container. Docker's CLI uses it for errors of its own.
 const statusFailed = 125
 
 type options struct {
 	dockerapi.Config
-	network  cli.NetworkFlags
-	socket   string
-	pull     []string
-	pullFrom string
+	network   cli.NetworkFlags
+	downloads cli.DownloadFlags
+	socket    string
+	pull      []string
+	pullFrom  string
 }
 
 // Command returns `paddock docker`.
@@ -39,11 +40,13 @@ func Command(a *cli.App) *cobra.Command {
 		Long: `Serve a subset of Docker's API on a private socket, and run a command with DOCKER_HOST set to it.
 Each container is a sandbox, and each image is a template. Without a command, serve until interrupted.
 
-The exit status is the command's. If Paddock failed a container, it is 125, and that container's
-results are not valid. Containers expire ten minutes after the last "paddock docker" has stopped.`,
+The exit status is the command's. It is 125 if Paddock failed a container, or if a container missed
+a download with --record or --replay; the results of that container are not valid.
+Containers expire ten minutes after the last "paddock docker" has stopped.`,
 		Example: `  paddock docker -- docker run --rm python:3.13 python -c 'print(6 * 7)'
   paddock docker --ignore-cap SYS_ADMIN --memory 4Gi -- python -m swebench.harness.run_evaluation ...
-  paddock docker --pull-from images.txt -- true`,
+  paddock docker --pull-from images.txt -- true
+  paddock docker --replay frozen -- python evaluate.py`,
 		RunE: func(c *cobra.Command, command []string) error {
 			if err := o.complete(a, c); err != nil {
 				return err
@@ -64,6 +67,9 @@ results are not valid. Containers expire ten minutes after the last "paddock doc
 	f.StringVar(&o.pullFrom, "pull-from", "", "convert the images in this file, one on each line, before serving")
 	o.network.AddTo(c)
 	o.network.AddInjectTo(c)
+	o.downloads.AddTo(c)
+	f.Lookup("record").Usage = "record the HTTP and HTTPS downloads of each image's containers in a `VOLUME`, which is created with 10Gi if it is missing"
+	f.Lookup("replay").Usage = "answer the containers' HTTP and HTTPS requests from a recording, given as `VOLUME[@VERSION]`"
 	f.Lookup("allow-internet-access").Usage += " (default: true, unless --allow-out is given)"
 	_ = f.MarkHidden("no-public-traffic") // containers never get any; the flag exists
 	return c
@@ -81,6 +87,13 @@ func (o *options) complete(a *cli.App, c *cobra.Command) error {
 	if err := cmp.Or(cpuErr, memoryErr, diskErr, capErr, host.CheckDriver(o.Driver)); err != nil {
 		return err
 	}
+	var err error
+	if o.Recording, err = o.downloads.Mount(c); err != nil {
+		return err
+	}
+	if o.Recording != nil && o.Recording.Downloads.Task != "" {
+		return fault.New(fault.InvalidInput, "paddock docker names each task after its image, so give the recording without :TASK")
+	}
 	o.Network = *cmp.Or(o.network.Config(a, c), &client.NetworkConfig{})
 	o.Network.AllowInternetAccess = cmp.Or(o.Network.AllowInternetAccess, new(len(o.Network.AllowOut) == 0))
 	o.Version = a.Version
@@ -92,6 +105,9 @@ func (o *options) complete(a *cli.App, c *cobra.Command) error {
 
 func (o *options) run(ctx context.Context, a *cli.App, api *client.Client, command []string) error {
 	o.API = api
+	if err := o.downloads.CreateVolume(ctx, api); err != nil {
+		return err
+	}
 	server, err := dockerapi.New(ctx, o.Config)
 	if err != nil {
 		return err
@@ -151,15 +167,25 @@ func listen(ctx context.Context, path string) (_ net.Listener, remove func(), _ 
 	return listener, remove, nil
 }
 
-// reportFailures names the containers that Paddock has failed. If there are any, it replaces the command's result.
+// reportFailures names the containers that Paddock has failed, and lists the misses. If there are any, it replaces the command's result.
 func reportFailures(a *cli.App, result error, list func() []dockerapi.Failure) error {
 	failures := list()
 	if len(failures) == 0 {
 		return result
 	}
-	cli.Printf(a.Stderr, "error: Paddock failed these containers, so their results are not valid; run their jobs again:\n")
-	for _, f := range failures {
-		cli.Printf(a.Stderr, "  %s: %v\n", f.Container, f.Err)
+	section := func(missed bool, heading string) {
+		for _, f := range failures {
+			if f.Missed != missed {
+				continue
+			}
+			if heading != "" {
+				cli.Printf(a.Stderr, "error: %s:\n", heading)
+				heading = ""
+			}
+			cli.Printf(a.Stderr, "  %s: %v\n", f.Container, f.Err)
+		}
 	}
+	section(true, "these downloads are not in the recording, so their containers may have failed for that reason")
+	section(false, "Paddock failed these containers, so their results are not valid; run their jobs again")
 	return cli.ExitStatus(statusFailed)
 }
