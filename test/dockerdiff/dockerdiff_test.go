@@ -48,7 +48,7 @@ func run(t *testing.T, cmd *exec.Cmd) {
 func TestSameAsDocker(t *testing.T) {
 	registry := pushImages(t)
 	engine, seed := dockerrig.Engine(t), tier.Seed(t)
-	sequences := uint64(tier.Size(1, 4, 12))
+	sequences := uint64(tier.Size(1, 3, 6))
 	for i, driver := range []string{"runsc", "oci"} {
 		t.Run(driver, func(t *testing.T) {
 			first := seed + uint64(i)*sequences

@@ -15,7 +15,8 @@ from typing import Any
 import docker
 from daemons import PATIENCE, Daemon, comparable, entries
 
-NAMES = ["a1", "sweb.eval.owner__repo-1.run", "127.0.0.15000Upper_Case" + "-long" * 16]
+# No name may be the start of a random ID, which the two daemons would not share.
+NAMES = ["x1", "sweb.eval.owner__repo-1.run", "127.0.0.15000Upper_Case" + "-long" * 16]
 PATHS = ["/work", "/work/", "/work/.", "/work/a", "/work/dir", "/work/dir/b", "/work/link", "/work/with space é", "/etc/passwd", "/absent"]
 DESCRIBE = 'echo "$A|$B|$VIA|$HOME|$PATH|$PWD"; id -u; id -g; id -G; umask'
 

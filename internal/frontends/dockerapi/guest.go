@@ -30,6 +30,7 @@ var errRemoved = errors.New("the container was removed")
 
 // guest calls the guest of one sandbox, over connections that the master forwards.
 type guest struct {
+	ctx       context.Context // ends with the container
 	api       *client.Client
 	sandboxID string
 	token     string
@@ -40,7 +41,7 @@ type guest struct {
 
 // newGuest returns a guest whose connections close when ctx ends.
 func newGuest(ctx context.Context, api *client.Client, sandbox *client.Sandbox) *guest {
-	g := &guest{api: api, sandboxID: sandbox.SandboxID, token: sandbox.AccessToken}
+	g := &guest{ctx: ctx, api: api, sandboxID: sandbox.SandboxID, token: sandbox.AccessToken}
 	g.transport = &http.Transport{
 		MaxIdleConnsPerHost: 3, IdleConnTimeout: 10 * time.Second, DisableCompression: true, MaxResponseHeaderBytes: 64 << 10,
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
@@ -109,7 +110,7 @@ func (g *guest) exchange(ctx context.Context, method, path string, body *io.Sect
 			g.down.Store(false)
 		}})
 		err := g.attempt(traced, method, path, body, receive)
-		if err == nil || ctx.Err() != nil {
+		if err == nil || ctx.Err() != nil || g.ctx.Err() != nil {
 			return err
 		}
 		if at := connectedAt.Load(); failedAt.IsZero() || at != nil && time.Since(*at) > heldLong {
