@@ -53,10 +53,10 @@ func TestConsoleWithSplitRolesUnderTLS(t *testing.T) {
 	}
 
 	term, _ := member.Dial(box + "&columns=90&rows=20")
-	term.Type("stty size; kept=42\n")
+	term.Type("kept=42; stty size; read line; stty size\n") // A shell that is about to prompt can undo a resize.
 	term.Await("20 90")
 	term.Send(`{"type":"resize","columns":100,"rows":30}`)
-	term.Type("stty size\n")
+	term.Type("\n")
 	term.Await("30 100")
 	check(t, term.Conn.CloseNow())
 	term, _ = member.Dial(box + "&terminal=" + term.Ready.Terminal)

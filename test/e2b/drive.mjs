@@ -98,13 +98,16 @@ test('many at once', async () => {
   assert.deepEqual(all.map((r) => Number(r.stdout)), Array.from({ length: 24 }, (_, n) => n))
 })
 
-test('a terminal: size, input, connect, kill', async () => {
+test('a terminal: size, input, connect, kill', async (t) => {
   let text = ''
   const onData = (b) => { text += new TextDecoder().decode(b) }
   const pty = await sbx.pty.create({ cols: 91, rows: 31, onData, timeoutMs: 0, envs: { GIVEN: 'here' }, cwd: '/tmp' })
+  t.after(() => sbx.pty.kill(pty.pid)) // After a failure, its open stream would keep Node.js from ending.
   const type = (s) => sbx.pty.sendInput(pty.pid, new TextEncoder().encode(s))
   await type('stty size; echo "<$TERM $GIVEN $PWD>"\n')
   await until('it answers', () => text.includes('31 91') && text.includes('<xterm-256color here /tmp>'))
+  // Before each prompt, bash reads the terminal's size and writes it back, which undoes a resize in between.
+  await until('it prompts again', () => /\/tmp>[^]*\$ /.test(text))
   await sbx.pty.resize(pty.pid, { cols: 77, rows: 22 })
   await type('stty size\n')
   await until('the new size is told', () => text.includes('22 77'))
