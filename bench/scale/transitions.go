@@ -108,8 +108,14 @@ func (c *cluster) cycle(ctx context.Context) cost {
 	return median(all, cost.total)
 }
 
-// deletes compares the rates of deletes and of pruning with that of creates, and measures the history that they leave.
-func deletes(ctx context.Context, o options) []bench.Figure {
+// deletes measures the history of sandboxes and of wake-ups, each in an installation of its own.
+func deletes(ctx context.Context, o options) (figures []bench.Figure) {
+	bench.Check(bench.Try("sandboxes", func() { figures = deleteRates(ctx, o) }))
+	return append(figures, wakeBytes(ctx, o))
+}
+
+// deleteRates compares the rates of deletes and of pruning with that of creates, and measures the history that they leave.
+func deleteRates(ctx context.Context, o options) []bench.Figure {
 	c := newCluster(ctx, o.paddock, "mariadb", empty)
 	var creates, removes []cost
 	ids := make(chan string, each)
@@ -130,8 +136,14 @@ func deletes(ctx context.Context, o options) []bench.Figure {
 		{Name: "scale.deletes_vs_creates", Value: remove.rate / create.rate, Unit: "x", N: rounds, Note: fmt.Sprintf("a delete takes %v, and a create %v", remove, create)},
 		{Name: "scale.prune_vs_writes", Value: pruned / lives, Unit: "x", N: 1, Note: fmt.Sprintf("the rows of %.0f sandboxes a second are pruned, and at most %.0f are created and deleted", pruned, lives)},
 		perSandbox,
-		c.added(ctx, "scale.bytes_per_wake", rounds*each+clients*agents, func() { c.cycle(ctx) }),
 	}
+}
+
+// wakeBytes measures the history that wake-ups leave. It needs a database in which nothing was pruned: InnoDB frees the
+// pages of deleted rows later, in the background, and the tables would shrink during the measurement.
+func wakeBytes(ctx context.Context, o options) bench.Figure {
+	c := newCluster(ctx, o.paddock, "mariadb", empty)
+	return c.added(ctx, "scale.bytes_per_wake", rounds*each+clients*agents, func() { c.cycle(ctx) })
 }
 
 // prune ages the whole history, and returns how long the master takes to delete it once it has begun.
