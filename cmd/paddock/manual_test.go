@@ -18,7 +18,7 @@ var otherFlags = map[string]string{
 	"docs/faults.md":                    "--network",
 	"docs/guides/container.md":          "--env --network --privileged --publish --stop-timeout --tmpfs --volume",
 	"docs/guides/evaluation-results.md": "--ek",
-	"docs/guides/evaluations.md":        "--env --environment-build-timeout-multiplier",
+	"docs/guides/evaluations.md":        "--env --agent-setup-timeout-multiplier --agent-timeout-multiplier --environment-build-timeout-multiplier --verifier-timeout-multiplier",
 	"docs/guides/inspect.md":            "--model --sandbox --solver",
 	"docs/guides/kubernetes.md":         "--set",
 	"docs/interoperability.md":          "--containerport",

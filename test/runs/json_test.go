@@ -130,6 +130,7 @@ host join $MASTER --token $TOKEN --data-dir joined --config second.yaml
 host revoke second
 host readmit second
 HOST=node_id host list
+host compare $HOST
 host label $HOST rack=a
 host quota $HOST --cpu 8
 host quarantine recover $HOST --all

@@ -46,7 +46,7 @@ usage, quota and labels.`,
 			return a.ShowResult(h, err, func(w io.Writer) { printHost(w, h) })
 		}),
 	}
-	c.AddCommand(list, info, cordonCommand(a, true), cordonCommand(a, false), drainCommand(a), labelCommand(a), quotaCommand(a), removeCommand(a),
+	c.AddCommand(list, info, compareCommand(a), cordonCommand(a, true), cordonCommand(a, false), drainCommand(a), labelCommand(a), quotaCommand(a), removeCommand(a),
 		tokenCommand(a), joinCommand(a), revokeCommand(a), readmitCommand(a), quarantineCommand(a))
 	return c
 }
