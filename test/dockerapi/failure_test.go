@@ -61,13 +61,21 @@ func (w world) sandboxOf(t *testing.T, container string) client.Sandbox {
 func TestSessions(t *testing.T) {
 	shared := newWorld(t, cluster.Options{Roles: cluster.SandboxRoles, Env: []string{"PADDOCK_TENANT_REGISTRIES=127.0.0.1:*"}})
 	for name, test := range map[string]func(*testing.T, world){
-		"a lost sandbox":    testLostSandbox,
-		"two servers":       testTwoServers,
-		"restarts":          testRestarts,
-		"a full quota":      testFullQuota,
-		"a client gives up": testClientGivesUp,
-		"renewal":           testRenewal,
-		"the command's end": testCommandsEnd,
+		"a lost sandbox":             testLostSandbox,
+		"two servers":                testTwoServers,
+		"restarts":                   testRestarts,
+		"a full quota":               testFullQuota,
+		"a client gives up":          testClientGivesUp,
+		"renewal":                    testRenewal,
+		"the command's end":          testCommandsEnd,
+		"a half-created container":   testHalfCreated,
+		"a shared failure":           testSharedFailure,
+		"early failures":             testEarlyFailures,
+		"an abandoned removal":       testAbandonedRemoval,
+		"the status after a removal": testStatusAfterRemoval,
+		"an exec during the exit":    testExecDuringExit,
+		"a removal during a read":    testRemovalDuringRead,
+		"the socket's permissions":   testSocketIsPrivateAtOnce,
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := shared
@@ -160,6 +168,14 @@ func testFullQuota(t *testing.T, w world) {
 	if got := dockerrig.Serve(t, w.Cluster).Must("ps", "-aq"); got != "" {
 		t.Errorf("the operator's server lists %q", got)
 	}
+	// A client that gives up while it waits for capacity has seen no failure of Paddock, so the server's status stays 0.
+	if err := d.Command("timeout", "-s", "KILL", "2", "docker", "create", w.image).Run(); err == nil {
+		t.Error("a create exceeded the quota")
+	}
+	w.Eventually("no waiting create", func() bool {
+		list, err := w.Master.ListWaitingCreates(t.Context())
+		return err == nil && len(list) == 0
+	})
 	waiting := d.Docker("run", "--rm", w.image, "true")
 	testkit.Must(t, waiting.Start())
 	w.Eventually("a waiting create", func() bool {

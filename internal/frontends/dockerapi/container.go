@@ -46,6 +46,19 @@ func (s *Server) newContainer(sandbox *client.Sandbox) *container {
 	return c
 }
 
+// connect makes the first call of the guest, whose response describes the container.
+func (c *container) connect(ctx context.Context, path string, in any) error {
+	var record containerlink.Record
+	err := c.guest.call(ctx, path, in, &record)
+	switch {
+	case err == nil:
+		return c.load(record)
+	case ctx.Err() != nil && c.guest.down.Load():
+		return errAbandoned
+	}
+	return err
+}
+
 // load takes what the guest knows about the container.
 func (c *container) load(record containerlink.Record) error {
 	if digest(record.Spec.Details) != c.id || json.Unmarshal(record.Spec.Details, &c.details) != nil {
@@ -151,14 +164,16 @@ func (c *container) lose(cause error) (err error) {
 			if c.used {
 				c.s.recordFailure(c.name, cause)
 			}
+			// A server that only looks on may have lost its own connection, which says nothing about the container.
+			if _, shared := errors.AsType[sharedError](cause); c.used && !shared {
+				go c.shareFailure(c.s.track())
+			}
 		}
 		err = c.unusable()
 	})
 	c.cancel()
 	return err
 }
-
-var errAbandoned = fault.New(fault.GuestUnreachable, "a client gave up while its sandbox was unreachable")
 
 // failIfAbandoned fails the container if the client of a call has given up while Paddock could not reach the
 // sandbox. That client would take the outage for a timeout of its own command.

@@ -58,8 +58,8 @@ func (s *Server) createContainer(w http.ResponseWriter, r request) error {
 	defer s.track()()
 	c, err := s.create(r.Context(), name, &body)
 	if err != nil {
-		if status, _ := describe(err); status == http.StatusInternalServerError && r.Context().Err() == nil {
-			s.recordFailure(name, err)
+		if status, _ := describe(err); status == http.StatusInternalServerError {
+			s.blame(r.Context(), name, err)
 		}
 		return err
 	}
@@ -89,7 +89,7 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (c *
 	id := digest(spec.Details)
 	req.RequestID = "docker-" + id[:32]
 	req.Name = sandboxName(name)
-	req.Labels = map[string]string{labelKind: "container", labelID: id, labelName: name}
+	req.Labels = map[string]string{labelKind: kindCreating, labelID: id, labelName: name}
 	var part string
 	defer func() {
 		if c == nil {
@@ -106,13 +106,15 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (c *
 		}
 		return nil, s.explainCreate(ctx, err, name, body)
 	}
+	created.Sandbox.Labels[labelKind] = kindContainer
 	c = s.newContainer(created.Sandbox)
-	var record containerlink.Record
 	if err = checkSize(&d.Host, created.Sandbox); err == nil {
-		err = c.guest.call(ctx, containerlink.PathCreate, spec, &record)
+		err = c.connect(ctx, containerlink.PathCreate, spec)
 	}
-	if err == nil {
-		err = c.load(record)
+	if err == nil { // From now on, other servers list and renew the container.
+		_, err = retry(ctx, patience, func() (*client.Sandbox, error) {
+			return s.API.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: created.SandboxID, Labels: c.labels(false)})
+		})
 	}
 	if err != nil {
 		c.cancel()

@@ -172,6 +172,8 @@ func (g *guest) diagnose(ctx context.Context, err error) (again bool, _ error) {
 	switch {
 	case lookupErr != nil || !hasEnded(sandbox):
 		return true, err
+	case sharedFailure(sandbox) != nil:
+		return false, sharedFailure(sandbox)
 	case sandbox.Labels[labelRemoved] != "":
 		if code, err := strconv.Atoi(sandbox.Labels[labelRemoved]); err == nil {
 			g.finalCode.Store(&code)
@@ -185,8 +187,4 @@ func (g *guest) diagnose(ctx context.Context, err error) (again bool, _ error) {
 
 func hasEnded(s *client.Sandbox) bool {
 	return s.Status == client.SandboxTerminating || s.Status == client.SandboxTerminated
-}
-
-func isStarting(s *client.Sandbox) bool {
-	return s.Status == client.SandboxAllocating || s.Status == client.SandboxStarting
 }

@@ -45,8 +45,8 @@ func exitCode(state containerlink.State) int {
 
 func (s *Server) inspectContainer(w http.ResponseWriter, r request) error {
 	c, err := s.find(r.Context(), r.ref)
-	if err == nil {
-		err = c.failed()
+	if err == nil && c.failed() != nil {
+		err = c.use() // The error ends a `docker exec`, which begins with an inspection.
 	}
 	if err != nil {
 		return err

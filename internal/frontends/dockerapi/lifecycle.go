@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"maps"
 	"net/http"
 	"strconv"
 	"time"
@@ -301,13 +300,9 @@ func (c *container) autoRemove(done func()) {
 func (c *container) remove(ctx context.Context) error {
 	api, id, downloads := c.s.API, c.sandbox.SandboxID, c.s.downloadsOf(c)
 	downloads.check()
-	labels := maps.Clone(c.sandbox.Labels)
-	labels[labelRemoved] = strconv.Itoa(exitKilled)
-	if state := c.current(); !state.Running {
-		labels[labelRemoved] = strconv.Itoa(state.ExitCode)
-	}
+	labels := c.labels(true)
 	_, err := retry(ctx, patience, func() (struct{}, error) {
-		_, err := api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Labels: &labels})
+		_, err := api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Labels: labels})
 		if transient(err) && !errors.Is(err, fault.HostUnreachable) {
 			return struct{}{}, err
 		}

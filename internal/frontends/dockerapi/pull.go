@@ -97,6 +97,7 @@ func (s *Server) pullImage(w http.ResponseWriter, r request) error {
 	if err = cmp.Or(err, s.checkPlatform(r.param("platform"))); err != nil {
 		return err
 	}
+	defer s.track()()
 	begun := false
 	send := func(message object) {
 		begun = true
@@ -111,8 +112,8 @@ func (s *Server) pullImage(w http.ResponseWriter, r request) error {
 		})
 	})
 	name := normalize(pull.Image)
-	if err != nil && (transient(err) || fault.Of(err).Class == fault.ClassInternal) && r.Context().Err() == nil {
-		s.recordFailure("(pull of "+name+")", err) // docker-py discards the error of a pull that has begun.
+	if err != nil && (transient(err) || fault.Of(err).Class == fault.ClassInternal || r.Context().Err() != nil) {
+		s.blame(r.Context(), "(pull of "+name+")", err) // docker-py discards the error of a pull that has begun.
 	}
 	if errors.Is(err, fault.ImageNotFound) || errors.Is(err, fault.ImageDenied) {
 		err = errorf(http.StatusNotFound, "pull access denied for %s, repository does not exist or may require a login: %v", name, err)

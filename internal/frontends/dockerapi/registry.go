@@ -18,10 +18,18 @@ import (
 
 // The labels of a container's sandbox.
 const (
-	labelKind    = "paddock.docker" // always "container"
+	labelKind    = "paddock.docker" // kindCreating or kindContainer
 	labelID      = "paddock.docker.id"
 	labelName    = "paddock.docker.name"
 	labelRemoved = "paddock.docker.removed" // the exit code; set before a removal, so that other servers do not take it for a failure
+	labelFailed  = "paddock.docker.failed"  // the fault code, after Paddock has failed the container
+)
+
+// The values of labelKind. A sandbox keeps the first if its server stops during the create. No server lists or renews
+// such a sandbox, so it expires.
+const (
+	kindCreating  = "creating"
+	kindContainer = "container"
 )
 
 const (
@@ -63,11 +71,18 @@ func (s *Server) register(c *container) *container {
 	return c
 }
 
-// sandboxes lists those of the tenant's containers that contain text in a label.
+// sandboxes lists those of the tenant's containers that contain text in a label. It takes over the failures that other
+// servers have noted.
 func (s *Server) sandboxes(ctx context.Context, text string) ([]client.Sandbox, error) {
-	q := client.SandboxQuery{Tenant: s.tenant, Labels: map[string]string{labelKind: "container"}, Search: text}
+	q := client.SandboxQuery{Tenant: s.tenant, Labels: map[string]string{labelKind: kindContainer}, Search: text}
 	list, err := retry(ctx, patience, func() ([]client.Sandbox, error) { return s.API.ListSandboxes(ctx, q) })
-	return slices.DeleteFunc(list, func(sandbox client.Sandbox) bool { return !isContainer(&sandbox) }), err
+	list = slices.DeleteFunc(list, func(sandbox client.Sandbox) bool { return !isContainer(&sandbox) })
+	for _, sandbox := range list {
+		if c, failure := s.knownByID(sandbox.Labels[labelID]), sharedFailure(&sandbox); c != nil && failure != nil {
+			_ = c.lose(failure) // later calls report it
+		}
+	}
+	return list, err
 }
 
 // isContainer reports whether a sandbox holds a container. A copy of such a sandbox has the labels, but not the name.
@@ -77,13 +92,16 @@ func isContainer(sandbox *client.Sandbox) bool {
 
 // find returns the container with an ID, a name or the start of an ID.
 func (s *Server) find(ctx context.Context, ref string) (*container, error) {
+	defer s.track()()
 	c, sandbox, err := s.locate(ctx, ref)
-	if c != nil || err != nil {
-		return c, err
+	if c == nil && err == nil {
+		c, err = s.adopt(ctx, sandbox)
 	}
-	c, err = s.adopt(ctx, sandbox)
 	if errors.Is(err, fault.NotFound) || errors.Is(err, errRemoved) { // Its create has not finished, or its removal has.
 		return nil, noSuchContainer(ref)
+	}
+	if _, inDockersTerms := errors.AsType[*statusError](err); err != nil && !inDockersTerms {
+		s.blame(ctx, fault.Clip(ref, maxNameLength), err)
 	}
 	return c, err
 }
@@ -143,7 +161,7 @@ func (s *Server) findSandbox(ctx context.Context, ref string) (*client.Sandbox, 
 
 // adopt starts to follow a container that another server has created. The error is fault.NotFound if its create has not finished.
 func (s *Server) adopt(ctx context.Context, listed *client.Sandbox) (*container, error) {
-	if isStarting(listed) {
+	if listed.Labels[labelKind] != kindContainer {
 		return nil, fault.NotFound
 	}
 	sandbox, err := retry(ctx, patience, func() (*client.Sandbox, error) { return s.API.GetSandboxWithTokens(ctx, listed.SandboxID) })
@@ -151,11 +169,9 @@ func (s *Server) adopt(ctx context.Context, listed *client.Sandbox) (*container,
 		return nil, err
 	}
 	c := s.newContainer(sandbox)
-	var record containerlink.Record
-	if err = c.guest.call(ctx, containerlink.PathInspect, struct{}{}, &record); err == nil {
-		err = c.load(record)
-	}
-	if err != nil {
+	if c.failure = sharedFailure(sandbox); c.failure != nil {
+		c.cancel()
+	} else if err := c.connect(ctx, containerlink.PathInspect, struct{}{}); err != nil {
 		c.cancel()
 		return nil, err
 	}
@@ -196,7 +212,7 @@ func (s *Server) renew(ctx context.Context) {
 	var group errgroup.Group
 	group.SetLimit(maxParallel)
 	for _, sandbox := range list {
-		if c := s.knownByID(sandbox.Labels[labelID]); c != nil && c.failed() != nil || isStarting(&sandbox) {
+		if c := s.knownByID(sandbox.Labels[labelID]); c != nil && c.failed() != nil || sharedFailure(&sandbox) != nil {
 			continue
 		}
 		group.Go(func() error {

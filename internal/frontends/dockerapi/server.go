@@ -197,19 +197,24 @@ var transientCodes = []*fault.Code{
 func transient(err error) bool { return err != nil && slices.Contains(transientCodes, fault.Of(err)) }
 
 // retry repeats a call of the master while its errors are transient or have one of the further codes, for at most limit
-// after the first.
+// after the first. If ctx ends after a transient error, the error is errAbandoned.
 func retry[T any](ctx context.Context, limit time.Duration, call func() (T, error), further ...*fault.Code) (T, error) {
 	var failedAt time.Time
+	outage := false
 	for delays := backoff.New(25*time.Millisecond, time.Second); ; {
 		result, err := call()
-		if err == nil || !transient(err) && !slices.Contains(further, fault.Of(err)) {
-			return result, err
+		if err != nil && ctx.Err() == nil && (transient(err) || slices.Contains(further, fault.Of(err))) {
+			outage = transient(err)
+			if failedAt.IsZero() {
+				failedAt = time.Now()
+			}
+			if time.Since(failedAt) < limit && delays.Wait(ctx) == nil {
+				continue
+			}
 		}
-		if failedAt.IsZero() {
-			failedAt = time.Now()
+		if err != nil && ctx.Err() != nil && outage {
+			err = errAbandoned
 		}
-		if time.Since(failedAt) >= limit || delays.Wait(ctx) != nil {
-			return result, err
-		}
+		return result, err
 	}
 }

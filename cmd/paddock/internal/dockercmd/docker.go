@@ -4,7 +4,6 @@ package dockercmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -150,12 +149,9 @@ func listen(ctx context.Context, path string) (_ net.Listener, remove func(), _ 
 	path, err := filepath.Abs(path)
 	var listener net.Listener
 	if err == nil {
+		restore := createPrivately() // Another user could connect before a later change of its permissions.
 		listener, err = new(net.ListenConfig).Listen(ctx, "unix", path)
-	}
-	if err == nil {
-		if err = os.Chmod(path, 0o600); err != nil {
-			err = errors.Join(err, listener.Close())
-		}
+		restore()
 	}
 	if err != nil {
 		remove()
