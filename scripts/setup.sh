@@ -223,7 +223,10 @@ fi
 [ "$level" != bench ] || provide_mitmproxy # for bench/egress
 [ "$level" != bench ] || quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh" # for bench/egress
 [ "$level" != bench ] || provide_desktop # for bench/e2b
-[ "$level" != bench ] || "$0" docker-clients # for bench/docker
+[ "$level" != bench ] || harness_environment "$ROOT/test/harnesses/pins/common.txt" --no-compile # Harbor, for bench/e2b
+[ "$level" != bench ] || provide_pip
+[ "$level" != bench ] || quiet "images and packages of the Harbor job" "$ROOT/scripts/job-packages.sh" # for bench/e2b
+[ "$level" != bench ] || "$0" docker-clients # for bench/docker and bench/e2b
 [ "$level" != bench ] || provide_docker_harnesses swe-bench # for bench/docker
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_python_sdk

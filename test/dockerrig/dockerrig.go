@@ -36,7 +36,26 @@ type Daemon struct {
 // from a registry on loopback, and it publishes its ports there.
 func Engine(tb testing.TB) *Daemon {
 	tb.Helper()
+	return startEngine(tb, tb.TempDir())
+}
+
+// EngineWithCompose is like [Engine], but its CLI has Compose and Buildx, and its containers can mount what is below dir.
+func EngineWithCompose(tb testing.TB, dir string) *Daemon {
+	tb.Helper()
 	root := tb.TempDir()
+	// The engine mounts dir at /shared/files, and a link there gives it the path that the clients know.
+	testkit.Must(tb, os.MkdirAll(root+"/shared/files", 0o755))
+	testkit.Must(tb, os.Symlink(dir, root+"/shared/files.source"))
+	testkit.Must(tb, os.MkdirAll(root+filepath.Dir(dir), 0o755))
+	testkit.Must(tb, os.Symlink("/shared/files", root+dir))
+	d, config := startEngine(tb, root), tb.TempDir()
+	testkit.Must(tb, os.Symlink(root+"/usr/libexec/docker/cli-plugins", config+"/cli-plugins"))
+	d.env = append(d.env, "DOCKER_CONFIG="+config)
+	return d
+}
+
+func startEngine(tb testing.TB, root string) *Daemon {
+	tb.Helper()
 	unpack(tb, root)
 	engine := dockerengine.Start(tb, root, 0)
 	d := &Daemon{Host: "unix://" + engine.Socket(), tb: tb, env: ClientEnv(tb)}
@@ -102,9 +121,12 @@ func (d *Daemon) Command(program string, args ...string) *exec.Cmd {
 
 func (d *Daemon) command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env = append(slices.Clone(d.env), "DOCKER_HOST="+d.Host)
+	cmd.Env = d.Env()
 	return cmd
 }
+
+// Env returns the variables with which Docker's clients talk to the daemon.
+func (d *Daemon) Env() []string { return append(slices.Clone(d.env), "DOCKER_HOST="+d.Host) }
 
 // CLI returns the path of Debian's `docker`.
 func (d *Daemon) CLI() string {
