@@ -6,7 +6,8 @@
 #   projects                 the source archives of published Python projects, with their tests
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
-packages=(curl gawk gcc git jq libc6-dev lua5.4 make nginx nodejs openssl passwd python3-dev python3-pytest redis-server rsync sqlite3 unzip xz-utils zip)
+# apt chooses python3-exceptiongroup for pytest only if Python is not installed yet, so the mirror would lack it.
+packages=(curl gawk gcc git jq libc6-dev lua5.4 make nginx nodejs openssl passwd python3-dev python3-exceptiongroup python3-pytest redis-server rsync sqlite3 unzip xz-utils zip)
 wheels=(
 	pytest==8.4.1 iniconfig==2.1.0 packaging==25.0 pluggy==1.6.0 pygments==2.19.2 setuptools==80.9.0 flit-core==3.12.0 wheel==0.45.1
 	numpy==2.2.6 pandas==2.2.3 python-dateutil==2.9.0.post0 pytz==2025.2 tzdata==2025.2 six==1.17.0 pyyaml==6.0.2 pillow==11.3.0
