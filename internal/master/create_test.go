@@ -510,6 +510,43 @@ func TestADeleteWinsOverACreate(t *testing.T) {
 	})
 }
 
+// A change of the row would raise its version, and the create would take that for a delete.
+func TestNoOtherCallEndsACreate(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		r, hosts := ready(t, dsn, 1, plenty)
+		asked, goOn := make(chan struct{}), make(chan struct{})
+		hosts[0].set(func(h *fakeHost) {
+			h.create = func(context.Context) error { close(asked); <-goOn; return nil }
+		})
+		ended := make(chan error, 1)
+		go func() {
+			_, err := r.create("base")
+			ended <- err
+		}()
+		testkit.Receive(t, "the host is asked", asked)
+		ctx, id := t.Context(), string(r.sandboxes()[0].ID)
+		errorOf := func(_ any, err error) error { return err }
+		for call, err := range map[string]error{
+			"refresh":  errorOf(r.api.RefreshSandbox(ctx, client.RefreshRequest{SandboxID: id})),
+			"timeout":  errorOf(r.api.SetSandboxTimeout(ctx, client.TimeoutRequest{SandboxID: id, Timeout: 60})),
+			"labels":   errorOf(r.api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Labels: &map[string]string{"a": "b"}})),
+			"network":  errorOf(r.api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Network: &client.NetworkConfig{AllowInternetAccess: new(false)}})),
+			"tokens":   errorOf(r.api.RotateSandboxTokens(ctx, client.RotateTokensRequest{SandboxID: id})),
+			"resize":   errorOf(r.api.ResizeSandbox(ctx, client.SandboxResizeRequest{SandboxID: id, CPU: "1"})),
+			"pause":    errorOf(r.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})),
+			"resume":   errorOf(r.api.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id, Timeout: new(int64(60))})),
+			"snapshot": errorOf(r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})),
+		} {
+			if !errors.Is(err, fault.SandboxNotReady) {
+				t.Errorf("%s: got %v, want sandbox_not_ready", call, err)
+			}
+		}
+		close(goOn)
+		must(t, <-ended)
+	})
+}
+
 // A create that takes long is no lost one: nobody ends it while it is made.
 func TestASlowCreateIsLeftAlone(t *testing.T) {
 	tier.Integration(t)

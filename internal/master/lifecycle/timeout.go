@@ -54,7 +54,7 @@ func parseSandboxID(id, alias string) (sandbox.ID, error) {
 	return sandbox.ID(id), err
 }
 
-// updateTimeout changes the timeout of a sandbox that has not terminated. It waits for a drain's move,
+// updateTimeout changes the timeout of a sandbox that has started and has not terminated. It waits for a drain's move,
 // which would restore the earlier expiry.
 func (svc *Service) updateTimeout(
 	ctx context.Context, id sandbox.ID, change func(tx *store.Tx, s *sandbox.Sandbox) error,
@@ -63,7 +63,7 @@ func (svc *Service) updateTimeout(
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil || s.PausedForMove() {
 			return err
 		}
-		if s.State == sandbox.Terminating || s.State == sandbox.Terminated {
+		if !acceptsChanges(s.State) {
 			return StateError(s)
 		}
 		if err := CheckNotBuilding(ctx, s); err != nil {

@@ -102,7 +102,7 @@ func (svc *Service) updateSandbox(
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil {
 			return err
 		}
-		if !slices.Contains(stable, s.State) && !s.State.InTransition() {
+		if !acceptsChanges(s.State) {
 			return StateError(s)
 		}
 		if err := CheckNotBuilding(ctx, s); err != nil {
@@ -179,6 +179,12 @@ func (svc *Service) saveUpdate(
 
 // stable are the states in which a sandbox is on a host and not in transition.
 var stable = []sandbox.State{sandbox.Running, sandbox.Paused}
+
+// acceptsChanges reports whether a request may change the row of a sandbox in that state. During a create it must
+// not, because the create takes any new version of the row for a delete.
+func acceptsChanges(state sandbox.State) bool {
+	return slices.Contains(stable, state) || state.InTransition()
+}
 
 func (svc *Service) changeNetwork(s *sandbox.Sandbox, req client.SandboxUpdateRequest) error {
 	n, err := spec.DecodeNetwork(*s)
