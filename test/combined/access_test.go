@@ -72,7 +72,7 @@ func (w *world) write(s *sandbox) {
 // writeAll changes all writable files with one command, so no idle pause comes between them.
 func (w *world) writeAll(s *sandbox) {
 	note, command := w.unique("note"), []string{"tee", diskFile, memoryFile}
-	if s.volume != nil {
+	if s.seesVolume() {
 		command, s.volume.note = append(command, volumeFile), note
 	}
 	w.access(s, "write "+note, func() error { return errOf(execute(w.ctx, s.tenant.Client, s.id, note, command...)) })

@@ -54,7 +54,7 @@ var operations = []operation{
 
 	{"mount a volume", 3, func(w *world) { w.create(withVolume) }},
 	{"mount a volume read-only", 2, (*world).mountReadOnly},
-	{"replay a recording", 2, (*world).replay},
+	{"record or replay", 3, func(w *world) { w.create(w.withRecording()) }},
 	{"persist a volume", 1, (*world).persistVolume},
 	{"delete a volume", 1, func(w *world) { w.deleteVolume(w.pickVolume()) }},
 
@@ -72,6 +72,7 @@ var exclusiveOperations = []operation{
 	{"damage a snapshot", 2, (*world).damageSnapshot},
 	{"damage a sandbox", 2, (*world).damageSandbox},
 	{"evict", 4, (*world).evict},
+	{"evict with a recording", 1, (*world).evictWithRecording},
 	{"drain", 3, (*world).drain},
 	{"lose a disk", 1, (*world).loseDisk},
 	{"rewind the database", 1, (*world).rewind},

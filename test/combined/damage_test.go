@@ -111,7 +111,7 @@ func (w *world) loseDisk() {
 		return errOf(outdated.tenant.ResumeSandbox(w.ctx, client.ResumeRequest{SandboxID: outdated.id}))
 	}})
 	w.resume(outdated, client.ResumeRequest{AllowOutdated: true})
-	if outdated.disk, outdated.memory = stored, stored; outdated.volume != nil {
+	if outdated.disk, outdated.memory = stored, stored; outdated.seesVolume() {
 		outdated.volume.note = stored
 	}
 	w.read(outdated)

@@ -27,7 +27,7 @@ type tenant struct {
 
 // settings are what the API shows of a sandbox's options.
 type settings struct {
-	replayedTask         string
+	recordedTask         string // the task that it records or replays
 	units, diskBytes     int64
 	timeout, idlePauseMS int64
 	onTimeout            string
@@ -41,7 +41,7 @@ func settingsOf(s client.Sandbox) settings {
 		units: s.MemBytes / unitBytes, diskBytes: s.DiskBytes, timeout: s.Timeout, idlePauseMS: s.IdlePauseMS,
 		onTimeout: cmp.Or(s.OnTimeout, client.OnTimeoutKill), autoResume: s.AutoResume, extraPort: slices.Contains(s.Ports, extraPort),
 		privateNetwork: s.Network != nil && slices.Contains(s.Network.AllowOut, privateNetwork),
-		replayedTask:   replayedTask(s.NamedVolumes),
+		recordedTask:   recordedTask(s.NamedVolumes),
 	}
 }
 
@@ -96,10 +96,13 @@ const (
 // phases has those that a sandbox may show between steps, by pausedBy.
 var phases = map[string][]string{"": {"running", "idling", "idle", "waking"}, byRequest: {"paused"}, byTimeout: {"timed_out"}}
 
+// seesVolume reports whether it has a writable volume that is not a recording.
+func (s *sandbox) seesVolume() bool { return s.volume != nil && s.recordedTask == "" }
+
 // files returns the promised contents by path.
 func (s *sandbox) files() map[string]string {
 	files := map[string]string{diskFile: s.disk, memoryFile: s.memory, readOnlyFile: s.readOnlyNote}
-	if s.volume != nil {
+	if s.seesVolume() {
 		files[volumeFile] = s.volume.note
 	}
 	maps.DeleteFunc(files, func(_, note string) bool { return note == "" })

@@ -122,7 +122,7 @@ var (
 		anyHost(d)
 		d.volume = w.freeVolume()
 		d.request.NamedVolumes = append(d.request.NamedVolumes, client.NamedVolumeMount{Name: d.volume.name, Path: "/data"})
-	}, func(s *sandbox) bool { return s.volume != nil }}
+	}, (*sandbox).seesVolume}
 
 	noVolume = option{0, func(*world, *draft) {}, func(s *sandbox) bool { return s.volume == nil }}
 	small    = option{0, func(_ *world, d *draft) { d.units, d.container().Resources = 1, sizeOf(1) }, func(s *sandbox) bool { return s.units == 1 }}

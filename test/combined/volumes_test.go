@@ -77,16 +77,26 @@ func (w *world) mountReadOnly() {
 	}})
 }
 
-// replay gives a sandbox a recording. test/egress checks its downloads, which need a network.
-func (w *world) replay() {
-	v, task := w.filledVolume(), w.unique("task")
-	mount := client.NamedVolumeMount{Name: v.name, ReadOnly: true, Downloads: &client.Downloads{Task: task, Live: []string{"example.test"}}}
-	w.create(option{apply: func(_ *world, d *draft) {
-		d.request.NamedVolumes, d.reads, d.replayedTask = []client.NamedVolumeMount{mount}, v, task
-	}})
+// withRecording returns an option with which a sandbox records or replays. test/egress checks the downloads, which need a network.
+func (w *world) withRecording() option {
+	v, task, replays := w.filledVolume(), w.unique("task"), w.oneIn(2)
+	return option{apply: func(_ *world, d *draft) {
+		mount := client.NamedVolumeMount{Name: v.name, ReadOnly: replays, Downloads: &client.Downloads{Task: task, Live: []string{"example.test"}}}
+		d.request.NamedVolumes, d.recordedTask = []client.NamedVolumeMount{mount}, task
+		if replays {
+			d.reads = v
+			return
+		}
+		anyHost(d)
+		d.volume = v
+	}}
 }
 
-func replayedTask(mounts []client.NamedVolumeMount) string {
+func (w *world) evictWithRecording() {
+	w.readAll(w.usable(w.evicted(w.create(portable, w.withRecording()))))
+}
+
+func recordedTask(mounts []client.NamedVolumeMount) string {
 	for _, m := range mounts {
 		if m.Downloads != nil {
 			return m.Downloads.Task

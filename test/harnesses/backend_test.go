@@ -20,9 +20,9 @@ type backend struct {
 	env   []string
 }
 
-func startBackend(t *testing.T, images map[string]string) backend {
+func startBackend(t *testing.T, images map[string]string, settings ...string) backend {
 	sdk := service.PythonSDK(t)
-	c, env := rig.Start(t, images)
+	c, env := rig.Start(t, images, settings...)
 	return backend{server{c, rig.Registry + "/tasks:latest"}, images, append(env, sdk)}
 }
 

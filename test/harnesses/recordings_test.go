@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -30,6 +31,28 @@ func downloading(solved, tested string) task {
 		config:   "[environment]\ndocker_image = \"IMAGE\"",
 		solution: "curl -fo /tmp/answer " + mirrorURL + "/" + solved,
 		check:    "curl -X POST " + mirrorURL + "/audit\ncurl -fo /tmp/wanted " + mirrorURL + "/" + tested + "\ncmp /tmp/answer /tmp/wanted",
+	}
+}
+
+// judgedApart returns a task whose solution and separate verifier each download a file.
+func judgedApart(solved, tested string) task {
+	k := downloading(solved, tested)
+	k.config += "\n[verifier]\nenvironment_mode = \"separate\""
+	k.check = "curl -f " + mirrorURL + "/" + tested
+	return k
+}
+
+// runFrozen runs one job of Harbor with the option that records or replays.
+func (b backend) runFrozen(t *testing.T, option string, tasks map[string]task, flags ...string) (dir string, _ map[string]trial) {
+	dir = b.writeTasks(t, tasks)
+	check(t, b.onPaddock(t, dir, "common", "harbor", slices.Concat(oracleArgs(harborBackend, "4"), []string{"--yes", "--ek", option}, flags)...))
+	return dir, b.readTrials(t, dir, tasks)
+}
+
+func (r trial) expectError(t *testing.T, part string) {
+	t.Helper()
+	if len(r.Verifier.Rewards) > 0 || !strings.Contains(r.Exception.Message, part) {
+		t.Errorf("rewards %v and the exception %v, want only an error with %q", r.Verifier.Rewards, r.Exception, part)
 	}
 }
 
@@ -70,34 +93,28 @@ func TestRecordings(t *testing.T) {
 	})
 	t.Run("harbor", func(t *testing.T) {
 		c.For(t).Must("volume", "create", "tasks", "--size", "32Mi")
-		run := func(option string, tasks map[string]task) (dir string, _ map[string]trial) {
-			dir = b.writeTasks(t, tasks)
-			check(t, b.onPaddock(t, dir, "common", "harbor", append(oracleArgs(harborBackend, "4"), "--yes", "--ek", option)...))
-			return dir, b.readTrials(t, dir, tasks)
-		}
-		wantError := func(got trial, part string) {
-			t.Helper()
-			if len(got.Verifier.Rewards) > 0 || !strings.Contains(got.Exception.Message, part) {
-				t.Errorf("rewards %v and the exception %v, want only an error with %q", got.Verifier.Rewards, got.Exception, part)
-			}
-		}
-		_, got := run("record=tasks", map[string]task{
+		_, got := b.runFrozen(t, "record=tasks", map[string]task{
 			"same": downloading("a", "a"), "agent": downloading("b", "b"), "tests": downloading("c", "c"), "outage": downloading("outage", "d"),
+			"apart": judgedApart("e", "f"), "apart-miss": judgedApart("e", "f"),
 		})
-		for _, name := range []string{"same", "agent", "tests"} {
+		for _, name := range []string{"same", "agent", "tests", "apart", "apart-miss"} {
 			got[name].expect(t, name, 1)
 		}
-		wantError(got["outage"], mirrorURL+"/outage")
+		got["outage"].expectError(t, mirrorURL+"/outage")
+		b.runFrozen(t, "record=tasks", map[string]task{"untested": downloading("a", "a")}, "--disable-verification")
 
 		recorded := requests.Load()
 		internet.CutOff()
-		dir, got := run("replay=tasks", map[string]task{
+		dir, got := b.runFrozen(t, "replay=tasks", map[string]task{
 			"same": downloading("a", "a"), "agent": downloading("a", "b"), "tests": downloading("c", "new"), "outage": downloading("outage", "d"),
+			"apart": judgedApart("e", "f"), "apart-miss": judgedApart("e", "e"),
 		})
+		got["apart"].expect(t, "apart", 1)
+		got["apart-miss"].expectError(t, mirrorURL+"/e") // Only the agent's sandbox has recorded it.
 		got["same"].expect(t, "same", 1)
 		got["agent"].expect(t, "agent", 0) // It asked for the file of another task.
-		wantError(got["tests"], mirrorURL+"/new")
-		wantError(got["outage"], "does not have this task")
+		got["tests"].expectError(t, mirrorURL+"/new")
+		got["outage"].expectError(t, "does not have this task")
 		reports, err := filepath.Glob(dir + "/jobs/*/agent__*/paddock.json")
 		c.For(t).Check(err)
 		if report, err := os.ReadFile(reports[0]); !strings.Contains(string(report), mirrorURL+`/a"`) || requests.Load() != recorded {
@@ -110,6 +127,36 @@ func TestRecordings(t *testing.T) {
 	b.checkNoSandboxes(t)
 }
 
+// A service downloads a file when it starts, and the main container installs packages with apt and pip.
+func TestRecordingsOfServices(t *testing.T) {
+	needHarnesses(t)
+	internet, mux := egress.NewInternet(t), http.NewServeMux()
+	mux.Handle("/", internet.Packages())
+	mux.HandleFunc("/random/", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, rand.Text()) })
+	internet.Serve(mux)
+	b := startBackend(t, map[string]string{"tasks": service.Downloaded(t, "harness-image.sh")}, internet.Env...)
+	b.AddTemplate("base", b.image, "--writable-layer-size", "64Mi", "--registry-username", "tester", "--registry-password", rig.Password)
+	b.Must("volume", "create", "tasks", "--size", "128Mi")
+	withService := func(tested string) map[string]task {
+		return map[string]task{"services": {
+			config: downloading("", "").config,
+			compose: `services:
+  main: {volumes: [data:/data], depends_on: {seed: {condition: service_completed_successfully}}}
+  seed: {image: IMAGE, volumes: [data:/data], command: [curl, -fo, /data/seed, "` + mirrorURL + `/random/a"]}
+volumes: {data: {}}`,
+			check: "curl -f " + mirrorURL + "/random/" + tested + " | cmp - /data/seed\n" + egress.InstallPackagesQuickly,
+		}}
+	}
+	_, got := b.runFrozen(t, "record=tasks", withService("a"))
+	got["services"].expect(t, "recording", 1)
+	internet.CutOff()
+	_, got = b.runFrozen(t, "replay=tasks", withService("a"))
+	got["services"].expect(t, "replay", 1)
+	_, got = b.runFrozen(t, "replay=tasks", withService("b"))
+	got["services"].expectError(t, mirrorURL+"/random/b")
+	b.checkNoSandboxes(t)
+}
+
 // Trials that install real packages score the same on two hosts that cannot reach the mirror.
 func TestManyReplayedTrials(t *testing.T) {
 	needHarnesses(t)
@@ -119,15 +166,17 @@ func TestManyReplayedTrials(t *testing.T) {
 	}
 	internet := egress.NewInternet(t)
 	internet.Serve(internet.Packages())
-	b := startForRecordings(t, cluster.Options{Hosts: 2, Env: internet.Env}, "MEMORY_MB=768", "STORAGE_MB=512")
+	b := startForRecordings(t, cluster.Options{Hosts: 2, Env: append(internet.Env, "PADDOCK_DRIVERS=runsc,oci")}, "MEMORY_MB=768", "STORAGE_MB=512")
 	b.Must("volume", "create", "tasks", "--size", "128Mi")
-	solved := task{config: downloading("", "").config, solution: "touch /solved", check: egress.InstallPackages + "test -e /solved"}
+	solved := task{config: downloading("", "").config, solution: "touch /solved", check: egress.InstallPackagesQuickly + "test -e /solved"}
 	unsolved := solved
 	unsolved.solution = "true"
 	scores := map[string]float64{"solved": 1, "unsolved": 0}
-	run := func(attempts int, option string) {
+	run := func(attempts int, option, driver string) {
 		dir := b.writeTasks(t, map[string]task{"solved": solved, "unsolved": unsolved})
-		check(t, b.onPaddock(t, dir, "common", "harbor", append(oracleArgs(harborBackend, "2"), "--yes", "-k", strconv.Itoa(attempts), "--ek", option)...))
+		cmd := b.onPaddock(t, dir, "common", "harbor", append(oracleArgs(harborBackend, "3"), "--yes", "-k", strconv.Itoa(attempts), "--ek", option)...)
+		cmd.Env = append(cmd.Env, "PADDOCK_EVAL_DRIVER="+driver)
+		check(t, cmd)
 		for name, score := range scores {
 			results, err := filepath.Glob(filepath.Join(dir, "jobs", "*", name+"__*"))
 			if err != nil || len(results) != attempts {
@@ -138,13 +187,13 @@ func TestManyReplayedTrials(t *testing.T) {
 			}
 		}
 	}
-	run(1, "record=tasks")
+	run(1, "record=tasks", "runsc")
 	internet.CutOff()
 	hosts, err := b.Master.ListHosts(t.Context())
 	b.Check(err)
-	for _, other := range hosts { // Each host runs half of the trials.
+	for i, other := range hosts { // Each host runs half of the trials, with a driver of its own.
 		b.Must("host", "cordon", other.NodeID)
-		run(trials/4, "replay=tasks")
+		run(trials/4, "replay=tasks", []string{"runsc", "oci"}[i])
 		b.Must("host", "uncordon", other.NodeID)
 	}
 }

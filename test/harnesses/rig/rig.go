@@ -32,16 +32,16 @@ func Login() string { return base64.StdEncoding.EncodeToString([]byte("tester:" 
 
 // Start runs a cluster with the starter docker, and a registry with an image of each tar file. It returns the
 // variables with which the Python SDK finds the cluster and the registry's login.
-func Start(tb testing.TB, images map[string]string) (c *cluster.Cluster, env []string) {
-	return StartRelease(tb, "", images)
+func Start(tb testing.TB, images map[string]string, settings ...string) (c *cluster.Cluster, env []string) {
+	return StartRelease(tb, "", images, settings...)
 }
 
 // StartRelease is like [Start], but runs the programs of a release if it is given one.
-func StartRelease(tb testing.TB, release string, images map[string]string) (c *cluster.Cluster, env []string) {
-	c = cluster.Start(tb, cluster.Options{Release: release, Defaults: true, Env: []string{
+func StartRelease(tb testing.TB, release string, images map[string]string, settings ...string) (c *cluster.Cluster, env []string) {
+	c = cluster.Start(tb, cluster.Options{Release: release, Defaults: true, Env: append([]string{
 		"DEBIAN_MIRROR=" + service.DebianMirror(tb), "DEBIAN_SECURITY_MIRROR=none", "PADDOCK_INSECURE_REGISTRIES=" + Registry,
 		"PADDOCK_RUNSC_CAPABILITIES_ALLOWED=CAP_NET_ADMIN,CAP_NET_RAW,CAP_SYS_ADMIN",
-	}})
+	}, settings...)})
 	registry, mux := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.Registry}), http.NewServeMux()
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "outside") })
 	mux.HandleFunc("/v2/", func(w http.ResponseWriter, r *http.Request) {

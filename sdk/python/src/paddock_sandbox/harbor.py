@@ -221,10 +221,18 @@ class PaddockEnvironment(BaseEnvironment):
 
     def _check_task(self) -> None:
         """Refuses a task that asks for variables or files of this machine that it may not have."""
-        settings: list[object] = [{"env": self.task_env_config.env}]
-        if (file := self.environment_dir.parent / "task.toml").is_file():
-            settings.append(tomllib.loads(read_text(file)))
-        warn(access.check_task(self.environment_dir.parent, settings))
+        warn(access.check_task(self.environment_dir.parent, [{"env": self.task_env_config.env}, self._task_settings]))
+
+    @cached_property
+    def _task_settings(self) -> dict[str, Any]:
+        file = self.environment_dir.parent / "task.toml"
+        return tomllib.loads(read_text(file)) if file.is_file() else {}
+
+    def _may_be_judged(self) -> bool:
+        """Reports whether tests have run, or may still run in a separate verifier. Without them, a recording would be incomplete."""
+        verifiers = [part.get("verifier", {}) for part in (self._task_settings, *self._task_settings.get("steps", ()))]
+        separate = any(verifier.get("environment_mode") == "separate" or "environment" in verifier for verifier in verifiers)
+        return self._record.judged or (separate and not self._number)
 
     def _project(self, image: str | None, size: Size) -> Project:
         """Puts the task's files between Harbor's defaults for the main service and its overrides."""
@@ -252,6 +260,9 @@ class PaddockEnvironment(BaseEnvironment):
                 if keep:
                     self.logger.warning("The sandbox %s remains until you delete it", lease.box.id)
             if client and frozen:
+                if frozen.records and complete and not self._may_be_judged():
+                    complete = False
+                    self.logger.warning("The trial %s has recorded nothing, because no tests have run", self.session_id)
                 await self._record.finish_recording(client, frozen, complete)
         finally:
             for command in self._commands:
