@@ -44,7 +44,6 @@ var growing = map[string]string{
 	"/cube/lookup":                              "a search for a part of a name",
 	"/cube/installation/runtimes":               "the durable copies with memory",
 	"/cube/template/compat":                     "the templates",
-	"/cube/template/pull":                       "the templates of pulled images",
 	"/internal/meta/nodes/{node_id}/drain":      "one host's contents",
 	"/internal/meta/nodes/{node_id}/quarantine": "one host's contents",
 }
@@ -112,6 +111,8 @@ func measure(r *rig, meter storetest.Meter) map[string]reading {
 	note(background, tier.Size(2, 1, 1), func() { r.awaitSweeps(tier.Size(8, 64, 64)) })
 	stop()
 
+	// Each template now counts as that of a pulled image.
+	must(r.t, r.Exec(r.t.Context(), `INSERT INTO image_template (template_id, image_key, used_us) SELECT id, {{id}}, ? FROM definition`, time.Now().UnixMicro()))
 	r.newMaster()
 	for name, call := range r.reads() {
 		note(name, 3, call)
@@ -138,6 +139,7 @@ func (r *rig) reads() map[string]func() {
 	sleeper, job := own(r.History), scale.ID("job-", own(r.Templates+r.Queued-10))
 	values := map[string]string{
 		"sandbox_id": scale.ID("i", sleeper+r.Sleeping/7*7+7), "template_id": scale.ID("tpl-", 1), "artifact_id": scale.ID("rfs-", 1), "job_id": job, "build_id": job, "node_id": "host-001", "limit": "20", "ref": "a-name",
+		"image": "registry.invalid/absent:1",
 	}
 	targets := map[string]string{"a queued job": "/cube/template/from-image?job_id=" + job, "a template": roleapi.PathTemplate + "?template_id=" + values["template_id"]}
 	for path, item := range document.Paths {

@@ -54,7 +54,7 @@ func (svc *Service) ImageTemplate(ctx context.Context, image spec.Image) (templa
 	}
 	key := sha256.Sum256(fmt.Appendf(nil, "%q", []string{owner, req.SourceImageRef, req.InstanceType, found.ContentKey}))
 	ready, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (template.ID, error) {
-		return templatedb.FindImageTemplate(ctx, tx, key[:], tx.Now.Add(-imageTouchInterval))
+		return templatedb.FindImageTemplate(ctx, tx, owner, req.SourceImageRef, key[:], tx.Now.Add(-imageTouchInterval))
 	})
 	if err != nil || ready != "" {
 		return ready, err
@@ -124,7 +124,7 @@ func (svc *Service) ensureImageJob(ctx context.Context, key []byte, req client.F
 		if ready, job = "", j.ID; err != nil || active {
 			return err
 		}
-		if ready, err = templatedb.FindImageTemplate(ctx, tx, key, time.Time{}); err != nil {
+		if ready, err = templatedb.FindImageTemplate(ctx, tx, owner, req.SourceImageRef, key, time.Time{}); err != nil {
 			return err
 		} else if ready != "" {
 			return templatedb.TouchImageTemplate(ctx, tx, ready)
@@ -150,7 +150,7 @@ func (svc *Service) addImageJob(ctx context.Context, tx *store.Tx, j template.Jo
 	if _, err := insertJob(ctx, tx, j); err != nil {
 		return err
 	}
-	if err := templatedb.AddImageTemplate(ctx, tx, j.TemplateID, j.SpecKey); err != nil {
+	if err := templatedb.AddImageTemplate(ctx, tx, j); err != nil {
 		return err
 	}
 	if err := audit.Record(audit.For(ctx, j.Tenant), tx, audit.ActionTemplateCreate, string(j.TemplateID), "job", string(j.ID), "image", j.ImageRef); err != nil {

@@ -36,7 +36,11 @@ func (svc *Service) touchPulled(r *http.Request, id template.ID) (client.Templat
 		if err := templatedb.TouchImageTemplate(r.Context(), tx, id); err != nil {
 			return template.Definition{}, err
 		}
-		return templatedb.GetDefinition(r.Context(), tx, id)
+		d, err := templatedb.GetDefinition(r.Context(), tx, id)
+		if err == nil {
+			err = templatedb.IndexImageName(r.Context(), tx, d)
+		}
+		return d, err
 	})
 }
 

@@ -1,7 +1,11 @@
 package templatedb
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,9 +13,32 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// AddImageTemplate records that a template is built for creates from the image that key identifies, and may expire.
-func AddImageTemplate(ctx context.Context, tx *store.Tx, id template.ID, key []byte) error {
-	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO image_template (template_id, image_key, used_us) VALUES (?, ?, ?)`, string(id), key, tx.Now.UnixMicro())
+// nameBytes is how many of the 32 bytes of a stored key come from the image's name.
+const nameBytes = 16
+
+// storedKey replaces the start of an image's key with a hash of its tenant and of its name without the digest, so that
+// the index of keys also finds the images of one name. Release 0.5.0 stored keys unchanged.
+func storedKey(tenant, image string, key []byte) []byte {
+	name, _, _ := strings.Cut(image, "@")
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", tenant, name))
+	return slices.Concat(sum[:nameBytes], key[min(nameBytes, len(key)):])
+}
+
+// AddImageTemplate records that a job builds its template for creates from the image that its spec key identifies, and
+// that the template may expire.
+func AddImageTemplate(ctx context.Context, tx *store.Tx, j template.Job) error {
+	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO image_template (template_id, image_key, used_us) VALUES (?, ?, ?)`,
+		string(j.TemplateID), storedKey(j.Tenant, j.ImageRef, j.SpecKey), tx.Now.UnixMicro())
+}
+
+// IndexImageName makes [FindPulledTemplate] find an image's template even if release 0.5.0 has recorded it.
+func IndexImageName(ctx context.Context, tx *store.Tx, d template.Definition) error {
+	var key []byte
+	found, err := tx.Row(ctx, `SELECT image_key FROM image_template WHERE template_id = ?`, []any{string(d.ID)}, &key)
+	if named := storedKey(d.Tenant, d.ImageRef, key); found && !bytes.Equal(named, key) {
+		_, err = tx.Exec(ctx, `UPDATE image_template SET image_key = ? WHERE template_id = ?`, named, string(d.ID))
+	}
+	return err
 }
 
 // IsImageTemplate reports whether a template has that record.
@@ -19,11 +46,17 @@ func IsImageTemplate(ctx context.Context, tx *store.Tx, id template.ID) (bool, e
 	return tx.Row(ctx, `SELECT 1 FROM image_template WHERE template_id = ?`, []any{string(id)}, new(int))
 }
 
+// imagesByKey joins the records that a condition on their key selects with their templates and artifacts.
+func imagesByKey(tx *store.Tx) string {
+	return `image_template i` + tx.ByIndex("image_template_key") + tx.OrderedJoin() + `definition d ON d.id = i.template_id` +
+		tx.OrderedJoin() + `artifact a ON a.id = d.artifact_id`
+}
+
 // FindImageTemplate returns a ready template of an image that was last used at or after since, or "".
-func FindImageTemplate(ctx context.Context, tx *store.Tx, key []byte, since time.Time) (id template.ID, err error) {
-	_, err = tx.Row(ctx, `SELECT d.id FROM image_template i JOIN definition d ON d.id = i.template_id JOIN artifact a ON a.id = d.artifact_id
-		WHERE i.image_key = ? AND i.used_us >= ? AND d.state = ? AND a.state = ? ORDER BY i.used_us DESC LIMIT 1`,
-		[]any{key, since.UnixMicro(), string(template.Ready), string(template.ArtifactReady)}, &id)
+func FindImageTemplate(ctx context.Context, tx *store.Tx, tenant, image string, key []byte, since time.Time) (id template.ID, err error) {
+	_, err = tx.Row(ctx, `SELECT d.id FROM `+imagesByKey(tx)+`
+		WHERE i.image_key IN (?, ?) AND i.used_us >= ? AND d.state = ? AND a.state = ? ORDER BY i.used_us DESC LIMIT 1`,
+		[]any{storedKey(tenant, image, key), key, since.UnixMicro(), string(template.Ready), string(template.ArtifactReady)}, &id)
 	return id, err
 }
 
@@ -35,9 +68,10 @@ func FindPulledTemplate(ctx context.Context, tx *store.Tx, tenant, image string)
 		prefix += "@"
 	}
 	var micros int64
-	_, err = tx.Row(ctx, `SELECT d.id, i.used_us FROM image_template i JOIN definition d ON d.id = i.template_id JOIN artifact a ON a.id = d.artifact_id
-		WHERE d.tenant = ? AND SUBSTR(d.image_ref, 1, ?) = ? AND d.state = ? AND a.state = ? ORDER BY i.used_us DESC LIMIT 1`,
-		[]any{[]byte(tenant), len(prefix), []byte(prefix), string(template.Ready), string(template.ArtifactReady)}, &id, &micros)
+	first, last := storedKey(tenant, image, nil), storedKey(tenant, image, bytes.Repeat([]byte{0xff}, sha256.Size))
+	_, err = tx.Row(ctx, `SELECT d.id, i.used_us FROM `+imagesByKey(tx)+`
+		WHERE i.image_key BETWEEN ? AND ? AND d.tenant = ? AND SUBSTR(d.image_ref, 1, ?) = ? AND d.state = ? AND a.state = ? ORDER BY i.used_us DESC LIMIT 1`,
+		[]any{first, last, []byte(tenant), len(prefix), []byte(prefix), string(template.Ready), string(template.ArtifactReady)}, &id, &micros)
 	return id, time.UnixMicro(micros), err
 }
 
