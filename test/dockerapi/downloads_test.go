@@ -88,6 +88,15 @@ func TestDownloads(t *testing.T) {
 	w.harness(t, "--replay frozen --live "+model, `docker run --rm "$IMAGE" wget -qO- "http://$MIRROR/a" "http://`+model+`/live"`).want(t, "first/a\nsecond/live\n")
 	w.wantOnlyVolume(t, "frozen")
 
+	t.Run("a lost sandbox frees its temporary volume at once", func(t *testing.T) {
+		harness := w.harness(t, "--record frozen", `docker run -d --name lost "$IMAGE" sleep 1000 >/dev/null; echo created; cat`)
+		_, err := harness.output.ReadString('\n')
+		testkit.Must(t, err)
+		w.Must("sandbox", "delete", w.sandboxOf(t, "lost").SandboxID)
+		testkit.Eventually(t, "the volume is deleted", func() bool { return !strings.Contains(w.Must("volume", "list"), ".part-") })
+		harness.want(t, "", "lost: ")
+	})
+
 	internet.CutOff()
 	w.harness(t, "--replay frozen", `get a; get b; fetch c; get d
 		IMAGE=$(docker inspect -f '{{.Id}}' "$IMAGE") get a`).want(t, "first/a\nsecond/b\nfirst/c\nfirst/d\nfirst/a\n")

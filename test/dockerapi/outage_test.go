@@ -59,36 +59,41 @@ func testSharedFailure(t *testing.T, w world) {
 		docker run -d --name spoiled "$0" sleep 1000 >/dev/null; echo began; read -r next; docker exec spoiled true; true`, w.image))
 	second := start(t, dockerrig.Wrap(t, w.Cluster, small, "sh", "-c", `
 		docker exec spoiled echo fine; read -r next; docker ps -aq; docker exec spoiled echo still fine; true`))
+	idle := start(t, dockerrig.Wrap(t, w.Cluster, small, "sh", "-c", `docker exec spoiled echo fine; read -r next; true`))
+	remover := start(t, dockerrig.Wrap(t, w.Cluster, small, "sh", "-c", `docker exec spoiled echo fine; read -r next; docker rm -f spoiled`))
 	g.refuse("/cube/sandbox/exec", fault.Internal)
 	first.want(t, "", "spoiled: ")
+	idle.want(t, "", "spoiled: ")
 	second.want(t, "", "spoiled: ")
-	start(t, dockerrig.Wrap(t, w.Cluster, small, "sh", "-c", `echo began; docker ps -aq; docker exec spoiled echo fine; docker rm spoiled`)).
-		want(t, "spoiled\n", "spoiled: ")
+	start(t, dockerrig.Wrap(t, w.Cluster, small, "sh", "-c", `echo began; docker ps -aq; docker exec spoiled echo fine; true`)).want(t, "", "spoiled: ")
+	remover.want(t, "spoiled\n", "spoiled: ")
 }
 
 // Each of these calls fails because of Paddock before the server has a container that it could mark as failed.
 func testEarlyFailures(t *testing.T, w world) {
 	owner := dockerrig.Serve(t, w.Cluster, small...)
 	owner.Must("run", "-d", "--name", "foreign", w.image, "sleep", "1000")
+	owner.Must("run", "-d", "--name", "listed", w.image, "sleep", "1000")
 	for _, c := range []struct {
 		call, reported string
 		route          string // fails at once; without one, the client gives up during an outage
 	}{
 		{`timeout -s KILL 3 docker create --name hasty "$0"`, "hasty: ", ""},
 		{`timeout -s KILL 3 docker exec foreign true`, "foreign: ", ""},
+		{`timeout -s KILL 3 docker exec listed true`, "listed: ", ""},
 		{`timeout -s KILL 3 docker pull "$0"`, "(pull of ", ""},
 		{`docker exec foreign true`, "foreign: ", "/cube/sandbox/forward"},
 		{`docker pull "$0"`, "(pull of ", "POST /cube/template/pull"},
 	} {
 		g := w.newGate(t)
-		harness := start(t, dockerrig.Wrap(t, w.Cluster, g.flags, "sh", "-c", "echo began; read -r next; "+c.call+" >/dev/null; true", w.image))
+		harness := start(t, dockerrig.Wrap(t, w.Cluster, g.flags, "sh", "-c", "docker inspect listed >/dev/null; echo began; read -r next; "+c.call+" >/dev/null; true", w.image))
 		if g.refuse(c.route, fault.Internal); c.route == "" {
 			g.cut()
 		}
 		harness.want(t, "", c.reported)
 	}
 	owner.Must("exec", "foreign", "true")
-	owner.Must("rm", "--force", "foreign")
+	owner.Must("rm", "--force", "foreign", "listed")
 }
 
 // A removal without force that is abandoned in an outage has not learned that the container runs, and must not go on.

@@ -158,6 +158,9 @@ func (c *container) lose(cause error) (err error) {
 	if errors.Is(cause, errRemoved) || deleting && errors.Is(cause, fault.SandboxGone) {
 		c.forget()
 	}
+	if !deleting && (errors.Is(cause, errRemoved) || errors.Is(cause, fault.SandboxGone)) {
+		defer c.s.downloadsOf(c).release()
+	}
 	c.update(func() {
 		if c.unusable() == nil {
 			c.failure = cause

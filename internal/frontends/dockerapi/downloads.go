@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 	"unicode"
 
 	"golang.org/x/sync/errgroup"
@@ -139,6 +140,20 @@ func (d *downloads) save() {
 	delete(s.downloads, d.c.id)
 }
 
+// release does in the background what follows a removal, for a sandbox that something else has ended. Its part would
+// otherwise count against the quota until the server stops. d may be nil.
+func (d *downloads) release() {
+	if d == nil {
+		return
+	}
+	done := d.c.s.track()
+	go func() {
+		defer done()
+		d.check()
+		d.save()
+	}()
+}
+
 // finishDownloads checks the containers that remain when the server has stopped, and completes the recording.
 // It removes those that record, because a volume cannot be read while a sandbox writes to it.
 func (s *Server) finishDownloads() {
@@ -158,6 +173,9 @@ func (s *Server) finishDownloads() {
 		})
 	}
 	_ = group.Wait() // never fails
+	defer time.AfterFunc(longMerge, func() {
+		s.Warn("downloads are still being added to the recording; if you interrupt this, delete the volumes with .part- in their names")
+	}).Stop()
 	s.merges.Wait()
 }
 

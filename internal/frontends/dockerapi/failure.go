@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -59,6 +60,15 @@ func (c *container) shareFailure(done func()) {
 	_, _ = retry(ctx, lifetime, func() (*client.Sandbox, error) { // The sandbox may have ended, which tells them as well.
 		return c.s.API.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: c.sandbox.SandboxID, Labels: c.labels(false)})
 	})
+}
+
+// learnFailures looks once more for failures that other servers have noted on the containers that this one still uses.
+func (s *Server) learnFailures() {
+	if slices.ContainsFunc(s.known(), (*container).awaitsCleanup) {
+		ctx, cancel := context.WithTimeout(s.ctx, revokeTimeout)
+		defer cancel()
+		_, _ = s.sandboxes(ctx, "") // If the master is away, the other servers still report their failures.
+	}
 }
 
 // sharedFailure returns the failure that a server has noted in a sandbox's labels, or nil.

@@ -45,15 +45,19 @@ func exitCode(state containerlink.State) int {
 
 func (s *Server) inspectContainer(w http.ResponseWriter, r request) error {
 	c, err := s.find(r.Context(), r.ref)
-	if err == nil && c.failed() != nil {
-		err = c.use() // The error ends a `docker exec`, which begins with an inspection.
-	}
 	if err != nil {
 		return err
 	}
-	state, err := c.refresh(r.Context())
+	var state containerlink.State
+	if c.failed() == nil {
+		if state, err = c.refresh(r.Context()); err != nil {
+			c.failIfAbandoned(r)
+		}
+	}
+	if c.failed() != nil {
+		return c.use() // The error ends a `docker exec`, which begins with an inspection.
+	}
 	if err != nil {
-		c.failIfAbandoned(r) // `docker exec` begins with an inspection.
 		return err
 	}
 	command, host := c.Config.command(), c.Host

@@ -300,9 +300,17 @@ func (c *container) autoRemove(done func()) {
 func (c *container) remove(ctx context.Context) error {
 	api, id, downloads := c.s.API, c.sandbox.SandboxID, c.s.downloadsOf(c)
 	downloads.check()
-	labels := c.labels(true)
 	_, err := retry(ctx, patience, func() (struct{}, error) {
-		_, err := api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Labels: labels})
+		labels := c.labels(true)
+		latest, err := api.GetSandbox(ctx, id)
+		if transient(err) {
+			return struct{}{}, err
+		}
+		if err == nil && sharedFailure(latest) != nil { // An update replaces all labels.
+			(*labels)[labelFailed] = latest.Labels[labelFailed]
+			_ = c.lose(sharedFailure(latest)) // the removal goes on
+		}
+		_, err = api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Labels: labels})
 		if transient(err) && !errors.Is(err, fault.HostUnreachable) {
 			return struct{}{}, err
 		}
@@ -317,6 +325,8 @@ func (c *container) remove(ctx context.Context) error {
 	if err == nil {
 		downloads.save()
 		c.forget()
+	} else if downloads != nil {
+		_ = c.lose(err) // Its log has been read for the last time, so later misses would go unnoticed.
 	}
 	return err
 }

@@ -22,7 +22,8 @@ const (
 	// mergeTemplate is the operator's, because a container's own image could change the downloads of other tasks.
 	mergeTemplate = "base"
 	mergeTimeout  = time.Hour
-	maxPartPrefix = 100 // characters of the recording's name
+	longMerge     = 30 * time.Second // after which a server that is stopping says what it waits for
+	maxPartPrefix = 100              // characters of the recording's name
 	minPartBytes  = 16 << 20
 )
 
@@ -68,10 +69,11 @@ func (s *Server) deletePart(name string) {
 
 // merge adds the downloads in a part to its task in the recording. It can be repeated.
 func (s *Server) merge(ctx context.Context, part, task string) error {
+	deadline := time.Now().Add(max(patience, s.Wait)) // It includes the wait for earlier merges, so that their waits do not add up.
 	s.merging.Lock()
 	defer s.merging.Unlock()
 	// Another program may be writing to the recording.
-	_, err := retry(ctx, max(patience, s.Wait), func() (struct{}, error) { return struct{}{}, s.tryMerge(ctx, part, task) }, fault.VolumeInUse)
+	_, err := retry(ctx, time.Until(deadline), func() (struct{}, error) { return struct{}{}, s.tryMerge(ctx, part, task) }, fault.VolumeInUse)
 	return err
 }
 
@@ -94,9 +96,10 @@ func (s *Server) tryMerge(ctx context.Context, part, task string) error {
 		file, sender := io.Pipe()
 		go func() { sender.CloseWithError(files.ReadFile(ctx, created.SandboxID, dir+name, sender)) }()
 		err := index.add(file)
-		_ = file.Close() // it never fails
-		// Recording a task again is the way to repair it, so the rest of a damaged index is dropped.
-		if repaired := dir == "/to/" && errors.Is(err, recording.ErrDamaged); err != nil && !repaired && !errors.Is(err, fault.FileNotFound) {
+		_ = file.Close()                                           // it never fails
+		if dir == "/to/" && errors.Is(err, recording.ErrDamaged) { // Recording a task again is the way to repair it.
+			s.Warn("the index of the recorded task " + task + " is damaged, so its entries after the damage are dropped")
+		} else if err != nil && !errors.Is(err, fault.FileNotFound) {
 			return err
 		}
 	}

@@ -118,6 +118,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		periodic.Run(s.ctx, renewInterval, s.renew)
 	})
 	err := web.Serve(l)
+	s.learnFailures()
 	s.mu.Lock()
 	s.stop()
 	s.mu.Unlock()
