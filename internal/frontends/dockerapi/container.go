@@ -148,7 +148,7 @@ func (c *container) awaitsCleanup() bool {
 
 // lose handles an error after which the container's results cannot be trusted. Unless a client has removed
 // the container, it has failed for good. lose returns the error of this call and of all later ones.
-func (c *container) lose(cause error) (err error) {
+func (c *container) lose(cause error) error {
 	if c.s.ctx.Err() != nil {
 		return errorf(http.StatusServiceUnavailable, "paddock docker is stopping")
 	}
@@ -161,6 +161,11 @@ func (c *container) lose(cause error) (err error) {
 	if !deleting && (errors.Is(cause, errRemoved) || errors.Is(cause, fault.SandboxGone)) {
 		defer c.s.downloadsOf(c).release()
 	}
+	return c.fail(cause)
+}
+
+// fail is the part of lose that also applies while the server is stopping.
+func (c *container) fail(cause error) (err error) {
 	c.update(func() {
 		if c.unusable() == nil {
 			c.failure = cause
@@ -181,8 +186,8 @@ func (c *container) lose(cause error) (err error) {
 // failIfAbandoned fails the container if the client of a call has given up while Paddock could not reach the
 // sandbox. That client would take the outage for a timeout of its own command.
 func (c *container) failIfAbandoned(r request) {
-	if r.Context().Err() != nil && c.guest.down.Load() {
-		_ = c.lose(errAbandoned) // later calls report it
+	if r.Context().Err() != nil && (c.guest.down.Load() || c.s.masterIsDown()) {
+		_ = c.fail(errAbandoned) // later calls report it
 	}
 }
 

@@ -44,6 +44,7 @@ func exitCode(state containerlink.State) int {
 }
 
 func (s *Server) inspectContainer(w http.ResponseWriter, r request) error {
+	defer s.track()() // A harness may exit as soon as it has given up on this call.
 	c, err := s.find(r.Context(), r.ref)
 	if err != nil {
 		return err
