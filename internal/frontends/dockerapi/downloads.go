@@ -97,10 +97,10 @@ func (d *downloads) check() {
 			switch e.Download {
 			case "":
 			case client.DownloadMissed:
-				c.s.recordMiss(c.name, describeDownload(e))
+				c.s.recordMiss(c.name, d.describe(e))
 			default:
 				d.sound = false
-				c.s.recordFailure(c.name, describeDownload(e))
+				c.s.recordFailure(c.name, d.describe(e))
 			}
 		}
 		if log.Dropped > 0 {
@@ -109,12 +109,13 @@ func (d *downloads) check() {
 	})
 }
 
-func describeDownload(e client.EgressEntry) error {
+// describe includes the task, because it names the image of a container whose own name is random.
+func (d *downloads) describe(e client.EgressEntry) error {
 	subject := "its downloads"
 	if e.Name != "" {
 		subject = fmt.Sprintf("%s:%d", e.Name, e.Port)
 	}
-	return fmt.Errorf("%s: %s", cmp.Or(e.URL, subject), e.Reason)
+	return fmt.Errorf("%s: %s (task %s)", cmp.Or(e.URL, subject), e.Reason, d.task)
 }
 
 // save starts to move what the container has recorded into the recording. The sandbox must be gone, and check must

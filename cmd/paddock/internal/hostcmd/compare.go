@@ -151,7 +151,7 @@ func (c comparer) run(ctx context.Context) error {
 		return &fault.Error{Code: fault.DriverMissing, Message: "host " + c.host.NodeID + " has not reported its drivers", Remedy: "upgrade its cubelet"}
 	}
 	if len(drivers) == 1 {
-		c.app.Warnf("host %s offers only the driver %s; its cubelet.drivers can list more", c.host.NodeID, drivers[0])
+		c.app.Warnf("host %s offers only the driver %s; to compare another, add it to cubelet.drivers in the settings of that host, and restart its Paddock", c.host.NodeID, drivers[0])
 	}
 	rounds, failures := make([][][]time.Duration, len(drivers)), make([]error, len(drivers))
 	for round := range compareRounds {
