@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"io"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -193,7 +194,9 @@ func testCommandsEnd(t *testing.T, w world) {
 	if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 5 || !strings.Contains(string(out), "[1/1] "+w.image+" is ready") {
 		t.Errorf("%v: %s", cmd.ProcessState, out)
 	}
-	if list, err := w.Master.ListSandboxes(t.Context(), client.SandboxQuery{}); err != nil || len(list) > 0 {
+	// The master may still be finishing the delete of an earlier test's container.
+	list, err := w.Master.ListSandboxes(t.Context(), client.SandboxQuery{})
+	if err != nil || slices.ContainsFunc(list, func(s client.Sandbox) bool { return s.Status != client.SandboxTerminating }) {
 		t.Errorf("sandboxes remain: %v, %v", list, err)
 	}
 }
