@@ -169,7 +169,8 @@ func (s *Server) adopt(ctx context.Context, listed *client.Sandbox) (*container,
 		return nil, err
 	}
 	c := s.newContainer(sandbox)
-	if c.failure = sharedFailure(sandbox); c.failure != nil {
+	c.failure = sharedFailure(sandbox)
+	if c.failure != nil {
 		c.cancel()
 	} else if err := c.connect(ctx, containerlink.PathInspect, struct{}{}); err != nil {
 		c.cancel()
