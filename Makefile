@@ -56,8 +56,11 @@ test-real: build ## Let the known agents fix published projects, and test Python
 	@[[ '$(or $(ONLY),harnesses)' != harnesses* ]] || scripts/setup.sh harnesses
 	@scripts/test-real.sh '$(ONLY)'
 
-test-slice: ## Run a seeded slice of the long tests [TEST_SEED=n]
-	@scripts/shards.sh run 'slice-*' fuzz-decode
+test-slice: build ## Run a seeded slice of the long tests [TEST_SEED=n]
+	@scripts/setup.sh test
+	@scripts/setup.sh release
+	@scripts/shards.sh slice
+	@scripts/shards.sh run fuzz-decode
 
 test-long: ## Run the long model tests, fuzzing, soaks and emulated machines [TEST_SEED=n]
 	@scripts/shards.sh run 'long-*' 'fuzz-*'

@@ -1,13 +1,17 @@
 # Reads Go test files, and prints "SUITE DIRECTORY:TEST" for each suite that must run a test.
 # An empty TEST stands for the whole package. scripts/test-suite.sh runs the suites.
-#   race     every package
-#   mysql    packages that use a database server
+#   race     every package, except the slow ones that only drive Paddock's programs
+#   mysql    tests that use a database server
 #   upgrade  the package that upgrades from the newest release
 #   fuzz     fuzz targets
 #   deploy   tests of a package that reads PADDOCK_DIST
 #   real     tests that read TEST_REAL or start Gitea or llama.cpp
 #   slice    other tests that call tier.Slice, Size or Sample
 #   long     those, and tests that call tier.Long
+
+# The race detector sees only the test's own process, and these packages run every role in other processes.
+# The Go client, which they call, meets the detector in its own tests and in test/streams and test/combined.
+BEGIN { only_drives_programs = "^test/(builds|compat/upgrade|e2e|egress|fromimage|paths|portable|portable/rules|pythonsdk|runs|starters)$" }
 
 # A call in a helper counts for all tests of its package.
 function mark(suite) { marked[suite, dir, name] = 1 }
@@ -18,7 +22,7 @@ FNR == 1 {
 	sub(/^\.\//, "", dir)
 	sub(/\/[^\/]*$/, "", dir)
 	name = ""
-	print "race", dir ":"
+	if (dir !~ only_drives_programs) print "race", dir ":"
 	if (dir == "test/compat/upgrade") print "upgrade", dir ":"
 }
 $1 ~ /^\/\// { next }
@@ -28,7 +32,7 @@ $1 ~ /^\/\// { next }
 	sub(/\(.*/, "", name)
 	tests[dir ":" name] = 1
 }
-/(service|cluster)\.[A-Za-z]*MariaDB/ { print "mysql", dir ":" }
+/(service|cluster)\.[A-Za-z]*MariaDB/ { mark("mysql") }
 /Getenv\("PADDOCK_DIST"\)/ { marked["deploy", dir, ""] = 1 }
 /Getenv\("TEST_REAL"\)|service\.New(Gitea|Llama)\(/ { mark("real") }
 /tier\.(Slice|Size|Sample)\(/ { mark("slice") }
@@ -39,6 +43,7 @@ END {
 		split(test, part, ":")
 		dir = part[1]
 		name = part[2]
+		if (has("mysql")) print "mysql", test
 		if (name ~ /^Fuzz/) print "fuzz", test
 		else if (has("deploy")) print "deploy", test
 		else if (has("real")) print "real", test

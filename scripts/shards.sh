@@ -6,6 +6,7 @@
 #   shards.sh names          lists the shards
 #   shards.sh tests          lists each test with its shard
 #   shards.sh check          fails if a test is in no shard, or a shard cannot start
+#   shards.sh slice          runs the suite "slice", which is in no shard because the long shards run its tests whole
 . "$(dirname "$0")/lib.sh"
 cd "$ROOT"
 table=test/shards.txt state=.cache/shards
@@ -17,13 +18,18 @@ rows() { awk '!/^(#|$)/ { $2 = ""; print }' $table; }
 minutes() { awk -v name="$1" '$1 == name { print $2; exit }' $table; }
 names() { rows | awk '{ print $1 }'; }
 
-# tests prints "SHARD SUITE DIRECTORY:TEST", with the shard "-" if none matches.
-tests() {
+# suites prints "SUITE DIRECTORY:TEST".
+suites() {
 	local files
 	mapfile -t files < <(find . \( -name '.?*' -o -name testdata -o -name node_modules \) -prune -o -name '*_test.go' -print)
-	awk -f scripts/find-tests.awk "${files[@]}" | LC_ALL=C sort -u | awk '
+	awk -f scripts/find-tests.awk "${files[@]}" | LC_ALL=C sort -u
+}
+
+# tests prints "SHARD SUITE DIRECTORY:TEST", with the shard "-" if none matches.
+tests() {
+	suites | awk '
 		NR == FNR { name[++n] = $1; suite[n] = $2; pattern[n] = "^(" $4 ")"; next }
-		{
+		$1 != "slice" {
 			for (i = 1; i <= n; i++) if ($1 == suite[i] && $2 ~ pattern[i]) break
 			print (i <= n ? name[i] : "-"), $0
 		}' <(rows) -
@@ -86,10 +92,22 @@ status() {
 	{ echo SHARD STATE COMMIT SEED MINUTES DATE && results "$at"; } | xargs printf '%-22s %-9s %-16s %-11s %-8s %s\n'
 }
 
-run() {
-	local glob name matches at began result count=0 chosen=() failed=()
+choose_seed() {
 	export TEST_SEED=${TEST_SEED:-$((RANDOM * 32768 + RANDOM))}
 	[[ $TEST_SEED =~ ^[0-9]{1,12}$ ]] || die "TEST_SEED is '$TEST_SEED': use a number of up to 12 digits"
+}
+
+slice() {
+	local selected
+	choose_seed
+	mapfile -t selected < <(suites | awk '$1 == "slice" { print $2 }')
+	say "a slice of ${#selected[@]} long tests with TEST_SEED=$TEST_SEED"
+	scripts/test-suite.sh slice "${selected[@]}" || die "the slice failed. To repeat it: make test-slice TEST_SEED=$TEST_SEED"
+}
+
+run() {
+	local glob name matches at began result count=0 chosen=() failed=()
+	choose_seed
 	for glob; do
 		matches=${#chosen[@]}
 		# shellcheck disable=SC2053 # a pattern
@@ -118,6 +136,6 @@ run() {
 }
 
 case ${1:-} in
-run | status | names | tests | check) "$@" ;;
-*) die "usage: shards.sh run [GLOB...] | status | names | tests | check" ;;
+run | status | names | tests | check | slice) "$@" ;;
+*) die "usage: shards.sh run [GLOB...] | status | names | tests | check | slice" ;;
 esac

@@ -35,7 +35,7 @@ seeded() {
 
 case $suite in
 race) RACE=1 step scripts/test.sh "${packages[@]}" ;;
-mysql) TEST_MYSQL=$TOOLS/mysql/bin step scripts/test.sh "${packages[@]}" ;;
+mysql) TEST_MYSQL=$TOOLS/mysql/bin step scripts/test.sh "${packages[@]}" -run "$selected" ;;
 upgrade) TEST_TIER=slice step scripts/test.sh "${packages[@]}" ;;
 slice) seeded -timeout 1h -p "$(nproc)" ;;
 long) seeded -timeout 3h -p 1 -v ;;

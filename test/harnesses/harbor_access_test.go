@@ -7,14 +7,11 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/test/harnesses/rig"
-	"github.com/paddock-dev/paddock/test/service"
 )
 
-// A Harbor task gets the shell's variables and the outside files that the user allows, and no others.
-func TestHarborTaskAccess(t *testing.T) {
-	needHarnesses(t)
-	b := startBackend(t, map[string]string{"redis": service.Downloaded(t, "image.sh", "redis-server")})
-	t.Run("types", func(t *testing.T) { checkTypes(t, "common", "harbor") })
+// checkAccess checks that a Harbor task gets the shell's variables and the outside files that the user allows, and no others.
+func (b backend) checkAccess(t *testing.T) {
+	b.Cluster = b.For(t)
 	image := rig.Registry + "/redis:latest"
 	tasks := map[string]task{
 		"allowed": {
@@ -46,5 +43,4 @@ func TestHarborTaskAccess(t *testing.T) {
 	if !strings.Contains(string(text), "service cache are ignored: mem_limit") {
 		t.Errorf("the trial's log does not name the ignored limit:\n%s", text)
 	}
-	b.checkNoSandboxes(t)
 }

@@ -46,6 +46,7 @@ func TestHarborBackendScores(t *testing.T) {
 func TestHarborBackendLimits(t *testing.T) {
 	b := startHarborBackend(t)
 	t.Run("types", func(t *testing.T) { checkTypes(t, "common", "harbor") })
+	t.Run("access", b.checkAccess)
 	t.Run("policies", func(t *testing.T) { b.expectScores(t, b.onPaddock, harborBackend, merge(policyTasks, backendTasks), 1) })
 	t.Run("refusals", func(t *testing.T) { b.expectErrors(t, refusedTasks) })
 	t.Run("gpu", func(t *testing.T) {

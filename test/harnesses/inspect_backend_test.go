@@ -35,13 +35,14 @@ func TestInspectBackend(t *testing.T) {
 		b.For(t).Check(err)
 		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, rig.Registry))
 	})
+	t.Run("evals", b.compareComposeFiles)
 	t.Run("cleanup", b.checkCleanupKeepsToItsTenant)
 	t.Run("self-check", func(t *testing.T) {
 		const one = "services:\n  default:\n    image: " + rig.Registry + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"
 		const withCompose = one + "    hostname: needs-docker\n"
-		docker := b.startDocker(t)
+		// The host name only makes Paddock use Compose, so one run under Docker is the reference for both files.
+		reference := b.selfCheck(t, b.startDocker(t), "docker", one)
 		for _, compose := range []string{one, withCompose} {
-			reference := b.selfCheck(t, docker, "docker", compose)
 			for name, problem := range b.selfCheck(t, b.onPaddock, "paddock", compose) {
 				if reference[name] == "" {
 					t.Errorf("%s passes only under Docker: %s", name, problem)
@@ -69,16 +70,15 @@ func (b backend) checkCleanupKeepsToItsTenant(t *testing.T) {
 	c.Must("sandbox", "delete", other)
 }
 
-// Each Compose file of inspect_evals means the same to the backend as to Docker Compose, or is refused for a documented reason.
-func TestInspectEvals(t *testing.T) {
-	needHarnesses(t)
-	b, dir := startBackend(t, nil), t.TempDir()
+// compareComposeFiles checks that each Compose file of inspect_evals means the same to the backend as to
+// Docker Compose, or is refused for a documented reason.
+func (b backend) compareComposeFiles(t *testing.T) {
+	c, dir := b.For(t), t.TempDir()
 	script, err := os.ReadFile("with_inspect_evals.py")
-	b.Check(err)
-	b.Check(os.WriteFile(dir+"/compare.py", script, 0o644))
+	c.Check(err)
+	c.Check(os.WriteFile(dir+"/compare.py", script, 0o644))
 	check(t, b.startDocker(t)(t, dir, "suite-inspect", "python", "compare.py", "docker"))
 	check(t, b.onPaddock(t, dir, "suite-inspect", "python", "compare.py", "paddock"))
-	b.checkNoSandboxes(t)
 }
 
 // selfCheck runs Inspect's suite, and returns the problem of each test that has not passed.

@@ -58,16 +58,6 @@ func randomFiles(t *testing.T, seeds int, drivers ...string) {
 
 func TestRealWork(t *testing.T) {
 	tier.Long(t)
-	realWork(t, "true", drivers...)
-}
-
-// Under emulation, each listing of the whole image would take minutes, so the work ends by deleting most of it.
-func TestRealWorkOnMicroVM(t *testing.T) {
-	tier.Long(t)
-	realWork(t, "rm -rf /usr/{share,include,lib/git-core,bin/git*} /usr/lib/*-gnu/{gconv,perl*,libperl*,libnode*,libicu*}", "microvm")
-}
-
-func realWork(t *testing.T, last string, drivers ...string) {
 	c := start(t)
 	debs, err := exec.CommandContext(t.Context(), service.Tool("..", "scripts", "debian-mirror.sh")).Output()
 	c.Check(err)
@@ -77,8 +67,13 @@ func realWork(t *testing.T, last string, drivers ...string) {
 	// The build's work is undone, so that each sandbox repeats it over the template's files.
 	const work, undo = "bash /work.sh", "rm -r /opt/* && pip uninstall -y --break-system-packages extra && dpkg -P extra"
 	template := rig{c, t}.build("template://base", "worked", "/filetree change 1 500", work+" iproute2")
-	for _, driver := range drivers {
+	for _, driver := range []string{"runsc", "oci", "microvm"} {
 		t.Run(driver, func(t *testing.T) {
+			last := "true"
+			if driver == "microvm" {
+				// Under emulation, each listing of the whole image would take minutes, so the work ends by deleting most of it.
+				last = "rm -rf /usr/{share,include,lib/git-core,bin/git*} /usr/lib/*-gnu/{gconv,perl*,libperl*,libnode*,libicu*}"
+			}
 			rig{c.For(t), t}.saveInEveryWay(template, driver, "/filetree change 2 500 && "+undo+" && "+work+" procps && bash -c '"+last+"'", undo)
 		})
 	}

@@ -56,6 +56,8 @@ type reading struct {
 
 // TestReadsDoNotGrow fails if a route or a frequent task reads more of a larger installation.
 func TestReadsDoNotGrow(t *testing.T) {
+	// The longer tiers also cover the tasks that run every 15 seconds.
+	tries, sweeps := tier.Size(2, 1, 1), tier.Size(8, 64, 64)
 	for _, db := range []struct {
 		name  string
 		slack int64
@@ -74,7 +76,7 @@ func TestReadsDoNotGrow(t *testing.T) {
 			for i, size := range []scale.Size{large.Part(growth), large} {
 				t.Run([]string{"small", "large"}[i], func(t *testing.T) {
 					dsn, meter := db.open(t)
-					at[i] = measure(newRig(t, dsn, size), meter)
+					at[i] = measure(newRig(t, dsn, size), meter, tries, sweeps)
 				})
 			}
 			for _, name := range slices.Sorted(maps.Keys(at[1])) {
@@ -93,7 +95,8 @@ func TestReadsDoNotGrow(t *testing.T) {
 	}
 }
 
-func measure(r *rig, meter storetest.Meter) map[string]reading {
+// measure reads the cost of each kind of work. It watches the background work for that many sweeps in each try.
+func measure(r *rig, meter storetest.Meter, backgroundTries, sweeps int) map[string]reading {
 	readings := map[string]reading{}
 	// The least of a few tries leaves out a summary or a view that one of them has refreshed.
 	note := func(name string, tries int, work func()) {
@@ -107,8 +110,7 @@ func measure(r *rig, meter storetest.Meter) map[string]reading {
 	stop := r.run()
 	testkit.Eventually(r.t, "the master has compared the object store", func() bool { return r.count(`SELECT COUNT(*) FROM installation_location`) > int64(r.Hosts) })
 	r.awaitSweeps(8)
-	// The longer tiers also cover the tasks that run every 15 seconds.
-	note(background, tier.Size(2, 1, 1), func() { r.awaitSweeps(tier.Size(8, 64, 64)) })
+	note(background, backgroundTries, func() { r.awaitSweeps(sweeps) })
 	stop()
 
 	// Each template now counts as that of a pulled image.

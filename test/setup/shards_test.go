@@ -122,6 +122,23 @@ func TestShardsRunTheirOwnTests(t *testing.T) {
 	c.expect(false, "touch .fail-setup; "+runShards+" one", "setup test\n==> shard one failed")
 }
 
+func TestTheSliceNeedsNoShard(t *testing.T) {
+	c := newCheckout(t, "long 1 long test .").withoutSetup()
+	c.addTests("p", "func TestSized(t *testing#T) { tier#Size(1, 2, 3) }", "func TestLong(t *testing#T) { tier#Long(t) }")
+	c.expect(true, "scripts/shards.sh check")
+	c.expect(true, runShards+" long", `tier=long .* -run \^\(TestLong\|TestSized\)\$ ./p$`)
+	c.expect(true, "TEST_SEED=5 scripts/shards.sh slice", `tier=slice seed=5 .* -run \^\(TestSized\)\$ ./p$`)
+	c.addTests("q", "func TestBroken(t *testing#T) { tier#Slice(t) }")
+	c.expect(false, "TEST_SEED=5 scripts/shards.sh slice", "make test-slice TEST_SEED=5")
+}
+
+func TestOnlyDatabaseTestsRunOnMySQL(t *testing.T) {
+	c := newCheckout(t, "mysql 1 mysql test .").withoutSetup()
+	c.addTests("p", "func TestServer(t *testing#T) { service#MariaDB(t) }", "func TestFile(t *testing#T) {}")
+	c.addTests("q", "func TestThroughHelper(t *testing#T) {}", "func helper(t *testing#T) { service#OwnMariaDB(t) }")
+	c.expect(true, runShards+" mysql", ` ./p ./q -run \^\(TestServer\|TestThroughHelper\)\$$`)
+}
+
 func TestShardCheckNamesEachProblem(t *testing.T) {
 	c := newCheckout(t, threeShards)
 	c.runs("", true, "scripts/shards.sh check")

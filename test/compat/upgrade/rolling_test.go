@@ -17,7 +17,7 @@ import (
 // TestRollingUpgrade follows the order of docs/upgrading.md, and uses the cluster in each mix of versions.
 func TestRollingUpgrade(t *testing.T) {
 	tier.Long(t)
-	fromRollingReleases(t, upgradeInOrder)
+	fromRollingReleases(t, func(t *testing.T, version string) { upgradeInOrder(t, version, cluster.MariaDB) })
 }
 
 // fromRollingReleases runs a test for each release that supports a rolling upgrade.
@@ -28,9 +28,9 @@ func fromRollingReleases(t *testing.T, test func(t *testing.T, version string)) 
 	}
 }
 
-func upgradeInOrder(t *testing.T, version string) {
+func upgradeInOrder(t *testing.T, version string, database cluster.Database) {
 	c := cluster.Start(t, cluster.Options{
-		Release: version, Masters: 2, Hosts: 2, Database: cluster.MariaDB, Balancer: service.HAProxy,
+		Release: version, Masters: 2, Hosts: 2, Database: database, Balancer: service.HAProxy,
 		Roles: []string{"master", "templatecenter", "cubelet", "proxy"}, Env: []string{"PADDOCK_ON_STOP=keep"},
 	})
 	defer func() { // so that their last stop cleans up

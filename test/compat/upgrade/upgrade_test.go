@@ -92,18 +92,20 @@ func upgradeRecent(t *testing.T, version string, database cluster.Database) {
 
 func TestUpgradeFromOlderReleases(t *testing.T) {
 	tier.Long(t)
+	databases := []cluster.Database{cluster.SQLite, cluster.MariaDB}
 	for _, version := range []string{fourth, third} {
-		for _, database := range []cluster.Database{cluster.SQLite, cluster.MariaDB} {
+		for _, database := range databases {
 			t.Run(version+"/"+string(database), func(t *testing.T) { upgradeRecent(t, version, database) })
 		}
 	}
-	onBothDatabases(t, second)
-	onBothDatabases(t, first)
+	upgradeEarly(t, second, databases)
+	upgradeEarly(t, first, databases)
 }
 
-func onBothDatabases(t *testing.T, from release) {
+// upgradeEarly upgrades 0.1.0 or 0.2.0 on each database.
+func upgradeEarly(t *testing.T, from release, databases []cluster.Database) {
 	image := busybox(t)
-	for _, database := range []cluster.Database{cluster.SQLite, cluster.MariaDB} {
+	for _, database := range databases {
 		t.Run(from.version+"/"+string(database), func(t *testing.T) {
 			t.Parallel()
 			testUpgrade(newInstallation(t, cluster.Options{Release: from.version, Database: database}), from, image)
