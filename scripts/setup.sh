@@ -6,6 +6,7 @@
 # usage: setup.sh LEVEL [--dry-run]; the flag only checks the level's name
 #   run: what `make build` provides, which is enough for `make demo`, `make up` and `make test`
 #   test: for `make test-integration`; bench, check, docs: for the targets with those names
+#   bench-offline: bench, with all that the benchmarks would otherwise download when they first run
 #   old-runtime: adds the gVisor of 0.1.0 and 0.2.0 to bin/runsc
 #   release: the newest release; releases: all of them, and old-runtime; mysql: MySQL 8; builds: the image with build tools
 #   kernels: the packages of the code interpreter with R and Java
@@ -28,7 +29,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|downloads|linux|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|docker-clients|docker-harnesses|arm64|deploy'
+levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|downloads|linux|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|bench-offline|check|docs|chart|kubernetes|package|docker|docker-clients|docker-harnesses|arm64|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 case $level in
@@ -142,6 +143,14 @@ forge)
 llama)
 	provide_llama
 	quiet "Go modules" go -C "$ROOT" mod download
+	exit
+	;;
+bench-offline)
+	for level in bench real forge; do "$0" $level; done
+	quiet "images of bench/rootfs" "$ROOT/scripts/bench-images.sh"
+	quiet "images of bench/templates" "$ROOT/scripts/bench-images.sh" catalog
+	quiet "image of bench/sandbox" "$ROOT/scripts/work-image.sh"
+	quiet "Go modules of bench/kube" go -C "$ROOT/bench/kube" mod download
 	exit
 	;;
 deploy)

@@ -31,13 +31,13 @@ func counts(tb cluster.TB, part string, r load.Result) []bench.Figure {
 	}
 }
 
-func deploy(tb cluster.TB, s *site.Site) []bench.Figure {
+func deploy(tb cluster.TB, s *site.Site, _ options) []bench.Figure {
 	l := load.Start(tb, s)
 	l.Deploy()
 	return counts(tb, "deploy", l.Stop())
 }
 
-func upgrade(tb cluster.TB, s *site.Site) []bench.Figure {
+func upgrade(tb cluster.TB, s *site.Site, _ options) []bench.Figure {
 	l := load.Start(tb, s)
 	s.InstallCurrent()
 	l.Deploy()
@@ -46,17 +46,17 @@ func upgrade(tb cluster.TB, s *site.Site) []bench.Figure {
 	return counts(tb, "upgrade", l.Stop())
 }
 
-func failover(tb cluster.TB, s *site.Site) []bench.Figure {
+func failover(tb cluster.TB, s *site.Site, o options) []bench.Figure {
 	type period struct {
 		name     string
 		from, to time.Time
 	}
 	var periods []period
 	l := load.Start(tb, s)
-	for _, o := range load.Outages {
+	for _, outage := range load.Outages {
 		for _, m := range s.Control { // so that each host loses the master that it talks to
-			from, to := l.Lose(o, m)
-			periods = append(periods, period{o.Name, from, to})
+			from, to := l.Lose(outage, m, o.outageTime)
+			periods = append(periods, period{outage.Name, from, to})
 		}
 	}
 	r := l.Stop()

@@ -10,16 +10,24 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/test/availability/load"
 	"github.com/paddock-dev/paddock/test/availability/site"
 	"github.com/paddock-dev/paddock/test/cluster"
 )
 
+type options struct {
+	outageTime time.Duration
+	commands   int
+	holdTime   time.Duration
+}
+
 // parts each get a new cluster, of the given release.
 var parts = []struct {
 	name, release string
-	measure       func(cluster.TB, *site.Site) []bench.Figure
+	measure       func(cluster.TB, *site.Site, options) []bench.Figure
 }{{"deploy", "", deploy}, {"upgrade", cluster.NewestRelease, upgrade}, {"failover", "", failover}, {"streams", "", streams}}
 
 func main() { bench.Main("bench/availability", run) }
@@ -32,7 +40,12 @@ func run(ctx context.Context) error {
 	flags := flag.NewFlagSet("availability", flag.ExitOnError) // the default set gets the flags of package testing
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
 	only := flags.String("only", strings.Join(names, ","), "the parts to run")
+	smoke := flags.Bool("smoke", false, "use few commands and short outages, which only show that the benchmark works")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
+	o := options{outageTime: load.OutageTime, commands: 1000, holdTime: 20 * time.Second}
+	if *smoke {
+		o = options{commands: 20}
+	}
 	chosen := strings.Split(*only, ",")
 	for _, name := range chosen {
 		if !slices.Contains(names, name) {
@@ -51,7 +64,7 @@ func run(ctx context.Context) error {
 		err = errors.Join(err, cluster.Standalone(ctx, func(tb cluster.TB) {
 			s := site.Start(tb, p.release)
 			s.AddAgent()
-			figures = append(figures, p.measure(tb, s)...)
+			figures = append(figures, p.measure(tb, s, o)...)
 		}))
 	}
 	return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))

@@ -18,12 +18,11 @@ import (
 
 const (
 	streamSandboxes = 10
-	perSandbox      = 100
 	streamScript    = "echo open; read -r line"
 )
 
 // streams holds commands open through one master and then through one proxy, all on one host.
-func streams(tb cluster.TB, s *site.Site) (figures []bench.Figure) {
+func streams(tb cluster.TB, s *site.Site, o options) (figures []bench.Figure) {
 	control, host := s.Control[0], s.Hosts[0]
 	api := client.New("https://"+control.IP+":8089", s.APIKey, client.WithTLSConfig(s.Direct))
 	var sandboxes []*client.Sandbox
@@ -35,9 +34,9 @@ func streams(tb cluster.TB, s *site.Site) (figures []bench.Figure) {
 	peak := func(m *site.Machine, role, how string) {
 		kib, err := bench.PeakKiB(m.Process(role).PID)
 		s.Check(err)
-		figures = append(figures, bench.Figure{Name: "availability.streams_" + role + "_mb", Value: float64(kib) * 1024 / 1e6, Unit: "MB", N: streamSandboxes * perSandbox, Note: "peak memory " + how})
+		figures = append(figures, bench.Figure{Name: "availability.streams_" + role + "_mb", Value: float64(kib) * 1024 / 1e6, Unit: "MB", N: o.commands, Note: "peak memory " + how})
 	}
-	hold(tb, s, sandboxes, func(ctx context.Context, to *client.Sandbox, out io.Writer) error {
+	hold(tb, s, o, sandboxes, func(ctx context.Context, to *client.Sandbox, out io.Writer) error {
 		in, keyboard := io.Pipe()
 		defer keyboard.Close()
 		r := client.ExecRequest{SandboxID: to.SandboxID, Command: []string{"sh", "-c", streamScript}, TimeoutMS: time.Hour.Milliseconds()}
@@ -46,7 +45,7 @@ func streams(tb cluster.TB, s *site.Site) (figures []bench.Figure) {
 	})
 	peak(control, "master", "with open commands")
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: s.Direct}}
-	hold(tb, s, sandboxes, func(ctx context.Context, to *client.Sandbox, out io.Writer) error {
+	hold(tb, s, o, sandboxes, func(ctx context.Context, to *client.Sandbox, out io.Writer) error {
 		return startThroughProxy(ctx, web, "https://"+control.IP+":3002", to, out)
 	})
 	peak(control, "proxy", "with open commands of the guest API")
@@ -85,12 +84,12 @@ func (f firstWrite) Write(b []byte) (int, error) {
 }
 
 // hold opens the streams one after another, keeps them all open for a while, and closes them.
-func hold(tb cluster.TB, s *site.Site, sandboxes []*client.Sandbox, stream func(context.Context, *client.Sandbox, io.Writer) error) {
+func hold(tb cluster.TB, s *site.Site, o options, sandboxes []*client.Sandbox, stream func(context.Context, *client.Sandbox, io.Writer) error) {
 	ctx, cancel := context.WithCancel(tb.Context())
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
-	ended := make(chan error, len(sandboxes)*perSandbox)
+	ended := make(chan error, o.commands)
 	for i := range cap(ended) {
 		open := make(chan struct{})
 		all.Go(func() {
@@ -103,7 +102,7 @@ func hold(tb cluster.TB, s *site.Site, sandboxes []*client.Sandbox, stream func(
 		}
 	}
 	select {
-	case <-time.After(20 * time.Second):
+	case <-time.After(o.holdTime):
 	case err := <-ended:
 		s.Check(errors.Join(errors.New("an open stream ended"), err))
 	}

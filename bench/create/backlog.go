@@ -21,7 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/test/ociimage"
 )
 
-const jobTime = 5 * time.Second
+const growthHosts = 16
 
 func waitingRequest(template string, cpus int) client.SandboxCreateRequest {
 	return client.SandboxCreateRequest{TemplateID: template, Wait: 3600, Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: fmt.Sprintf("%dm", 1000*cpus)}}}}
@@ -31,6 +31,7 @@ func waitingRequest(template string, cpus int) client.SandboxCreateRequest {
 type backlog struct {
 	masters  []*client.Client
 	template string
+	jobTime  time.Duration
 	capacity int   // CPUs
 	sizes    []int // the CPUs of the jobs, in turn
 	work     func(ctx context.Context, id string) error
@@ -55,20 +56,20 @@ func (b backlog) measure(ctx context.Context, name, where string) bench.Figure {
 		}
 		return api.DeleteSandbox(ctx, created.SandboxID)
 	})
-	took, ideal := time.Since(start).Seconds(), jobTime.Seconds()*float64(total)/float64(b.capacity)
+	took, ideal := time.Since(start).Seconds(), b.jobTime.Seconds()*float64(total)/float64(b.capacity)
 	return bench.Figure{Name: name, Value: took / ideal, Unit: "x", N: n, Note: fmt.Sprintf("%.1f s over %.0f s with perfect packing: jobs of %v CPUs on %s", took, ideal, b.sizes, where)}
 }
 
 // realBacklog runs jobs in sandboxes of `paddock up`.
-func realBacklog(ctx context.Context) []bench.Figure {
+func realBacklog(ctx context.Context, o options) []bench.Figure {
 	tb, finish := cluster.NewTB(ctx)
 	bench.Cleanup(finish)
 	c := cluster.Start(tb, cluster.Options{Defaults: true, Env: []string{"PADDOCK_CAPACITY_CPU_MILLI=2000"}})
 	image := c.Registry + "/bench:1"
 	bench.Check(ociimage.Push(ctx, image, workload.Busybox, gzip.NoCompression, v1.Config{Env: []string{"PATH=/bin"}}))
 	c.AddTemplate("bench", image)
-	equal := backlog{masters: []*client.Client{c.Master}, template: "bench", capacity: 4, sizes: []int{1}, work: func(ctx context.Context, id string) error {
-		exit, err := c.Master.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"busybox", "sleep", fmt.Sprint(jobTime.Seconds())}}, os.Stderr, os.Stderr)
+	equal := backlog{masters: []*client.Client{c.Master}, template: "bench", jobTime: o.jobTime, capacity: 4, sizes: []int{1}, work: func(ctx context.Context, id string) error {
+		exit, err := c.Master.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"busybox", "sleep", fmt.Sprint(o.jobTime.Seconds())}}, os.Stderr, os.Stderr)
 		if err == nil && exit.Code != 0 {
 			err = fmt.Errorf("a job exited with status %d", exit.Code)
 		}
@@ -95,7 +96,7 @@ func simulatedCluster(ctx context.Context, o options, masters, hosts int) (list 
 
 func fleetBacklog(ctx context.Context, o options) bench.Figure {
 	masters, template := simulatedCluster(ctx, o, 2, o.hosts)
-	b := backlog{template: template, capacity: o.hosts, sizes: []int{1}, work: func(ctx context.Context, _ string) error { return backoff.Sleep(ctx, jobTime) }}
+	b := backlog{template: template, jobTime: o.jobTime, capacity: o.hosts, sizes: []int{1}, work: func(ctx context.Context, _ string) error { return backoff.Sleep(ctx, o.jobTime) }}
 	for _, m := range masters {
 		b.masters = append(b.masters, client.New(m.said, apiKey))
 	}
@@ -104,7 +105,7 @@ func fleetBacklog(ctx context.Context, o options) bench.Figure {
 
 // waitingGrowth compares the master's CPU time for a create and its delete under two lengths of the backlog.
 func waitingGrowth(ctx context.Context, o options) []bench.Figure {
-	const hosts, rounds = 16, 1000
+	hosts, rounds := growthHosts, o.waiting/10
 	masters, template := simulatedCluster(ctx, o, 1, hosts)
 	m, api := masters[0], client.New(masters[0].said, apiKey)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -140,11 +141,11 @@ func waitingGrowth(ctx context.Context, o options) []bench.Figure {
 				return context.Cause(ctx)
 			}
 		})
-		return ms(m.worked()-before) / rounds
+		return ms(m.worked()-before) / float64(rounds)
 	}
-	short, long := cost(1000), cost(10_000)
+	short, long := cost(o.waiting/10), cost(o.waiting)
 	return []bench.Figure{
-		{Name: "create.waiting_growth", Value: long / short, Unit: "x", N: rounds, Note: fmt.Sprintf("the master's CPU time for a create and its delete: %.2f ms with 10,000 waiting, over %.2f with 1,000", long, short)},
-		{Name: "create.waiting_peak_mb", Value: float64(bench.Must(bench.PeakKiB(m.cmd.Process.Pid))) / 1024, Unit: "MB", N: 1, Note: "the master with 10,000 waiting"},
+		{Name: "create.waiting_growth", Value: long / short, Unit: "x", N: rounds, Note: fmt.Sprintf("the master's CPU time for a create and its delete: %.2f ms with %d waiting, over %.2f with %d", long, o.waiting, short, o.waiting/10)},
+		{Name: "create.waiting_peak_mb", Value: float64(bench.Must(bench.PeakKiB(m.cmd.Process.Pid))) / 1024, Unit: "MB", N: 1, Note: fmt.Sprintf("the master with %d waiting", o.waiting)},
 	}
 }

@@ -28,6 +28,8 @@ type options struct {
 	each     int
 	clients  int
 	changes  int
+	waiting  int
+	jobTime  time.Duration
 	profile  string
 	only     string
 }
@@ -41,6 +43,8 @@ func main() {
 	flag.IntVar(&o.hosts, "hosts", 100, "hosts")
 	flag.IntVar(&o.each, "each", 300, "creates of each round")
 	flag.IntVar(&o.changes, "changes", 10_000, "changes of sandboxes for events.missed")
+	flag.IntVar(&o.waiting, "waiting", 10_000, "growth: creates in the longer backlog; the shorter one has a tenth")
+	flag.DurationVar(&o.jobTime, "job-time", 5*time.Second, "backlog, fleet: how long each job runs")
 	flag.StringVar(&o.profile, "cpuprofile", "", "write profiles of the master to files whose names begin so")
 	flag.IntVar(&o.clients, "clients", 0, "measure only with 1, 16 or 64 clients (default: all three)")
 	flag.StringVar(&o.only, "only", "", "measure only creates on sqlite or mariadb, with followers (events), from an image (image; needs root), or waiting creates: backlog (needs root), fleet or growth")
@@ -53,6 +57,8 @@ func main() {
 			return hosts(ctx, o.hosts, *slots)
 		case o.clients != 0 && !slices.Contains(counts, o.clients):
 			return fmt.Errorf("-clients %d: use one of %v", o.clients, counts)
+		case o.waiting < 10*growthHosts || o.waiting > 10_000 || o.jobTime <= 0:
+			return fmt.Errorf("-waiting must be %d to 10000, and -job-time positive", 10*growthHosts)
 		case o.n < 1 || o.hosts < 1 || o.each < slices.Max(counts) || o.each > 100*o.hosts:
 			return fmt.Errorf("-n %d -hosts %d -each %d: at least 1, 1 and %d, and at most 100 creates for each host", o.n, o.hosts, o.each, slices.Max(counts))
 		}
@@ -74,7 +80,7 @@ func measure(ctx context.Context, o options) (all []bench.Figure) {
 	for _, db := range []string{"mariadb", "sqlite"} {
 		part(db, func() []bench.Figure { return on(ctx, o, db, &per) })
 	}
-	part("backlog", func() []bench.Figure { return realBacklog(ctx) })
+	part("backlog", func() []bench.Figure { return realBacklog(ctx, o) })
 	part("fleet", func() []bench.Figure { return []bench.Figure{fleetBacklog(ctx, o)} })
 	part("growth", func() []bench.Figure { return waitingGrowth(ctx, o) })
 	part("events", func() []bench.Figure { return eventsCost(ctx, o) })

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -29,12 +30,12 @@ type composeRun struct {
 	templateBytes int64
 }
 
-func measureCompose(ctx context.Context) ([]bench.Figure, error) {
+func measureCompose(ctx context.Context, tasks int) ([]bench.Figure, error) {
 	var now, released composeRun
-	if err := cluster.Standalone(ctx, func(tb cluster.TB) { now = runCompose(tb, "") }); err != nil {
+	if err := cluster.Standalone(ctx, func(tb cluster.TB) { now = runCompose(tb, "", tasks) }); err != nil {
 		return nil, err
 	}
-	if err := cluster.Standalone(ctx, func(tb cluster.TB) { released = runCompose(tb, composeRelease) }); err != nil {
+	if err := cluster.Standalone(ctx, func(tb cluster.TB) { released = runCompose(tb, composeRelease, tasks) }); err != nil {
 		return nil, err
 	}
 	ratio := func(name, note string, over, under []time.Duration) bench.Figure {
@@ -53,7 +54,7 @@ func measureCompose(ctx context.Context) ([]bench.Figure, error) {
 }
 
 // runCompose starts the tasks with a release, or with this build if release is empty.
-func runCompose(tb cluster.TB, release string) (run composeRun) {
+func runCompose(tb cluster.TB, release string, tasks int) (run composeRun) {
 	c, env := rig.StartRelease(tb, release, map[string]string{"redis": service.Downloaded(tb, "image.sh", "redis-server")})
 	source := service.Tool("..")
 	if release != "" {
@@ -62,7 +63,7 @@ func runCompose(tb cluster.TB, release string) (run composeRun) {
 		c.Check(exec.CommandContext(tb.Context(), "bash", "-o", "pipefail", "-c", unpack, "bash", source, composeCommit, dir).Run())
 		source = dir
 	}
-	cmd := exec.CommandContext(tb.Context(), "/usr/bin/python3", "-B", "-c", composeScript, rig.Registry+"/redis:latest")
+	cmd := exec.CommandContext(tb.Context(), "/usr/bin/python3", "-B", "-c", composeScript, rig.Registry+"/redis:latest", strconv.Itoa(tasks))
 	cmd.Env = append(env, "PYTHONPATH="+filepath.Join(source, "sdk", "python", "src")+":"+service.Tool("sdk-python"))
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()

@@ -1,4 +1,7 @@
-"""Starts Compose tasks twice each, as the backends do, and prints the times in nanoseconds. The argument is an image with Redis."""
+"""Starts Compose tasks twice each, as the backends do, and prints the times in nanoseconds.
+
+The arguments are an image with Redis, and the number of tasks to time.
+"""
 
 import asyncio
 import json
@@ -35,5 +38,5 @@ async def start(task: int) -> int:
 
 
 # The first task also builds the template that all tasks share, so it does not count.
-rounds = [[asyncio.run(start(task)) for _ in range(2)] for task in range(4)][1:]
+rounds = [[asyncio.run(start(task)) for _ in range(2)] for task in range(1 + int(sys.argv[2]))][1:]
 print(json.dumps({"cold": [cold for cold, _ in rounds], "warm": [warm for _, warm in rounds]}))

@@ -30,7 +30,7 @@ func run(ctx context.Context) error {
 	var o options
 	flags := flag.NewFlagSet("e2b", flag.ExitOnError) // the default set gets the flags of package testing
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
-	flags.IntVar(&o.rounds, "n", 31, "rounds of the create and of each list")
+	flags.IntVar(&o.rounds, "n", 31, "rounds of the create and of each list; compose makes at most 3")
 	flags.IntVar(&o.burst, "burst", 100, "creates at once")
 	flags.IntVar(&o.stored, "stored", 100_000, "sandboxes stored for the long list; the short one has a tenth")
 	flags.StringVar(&o.only, "only", "", "measure one group of figures: e2b, python, compose, paired, desktop or job")
@@ -66,7 +66,7 @@ func run(ctx context.Context) error {
 	}
 	if (o.only == "" || o.only == "compose") && err == nil {
 		var compose []bench.Figure
-		compose, err = measureCompose(ctx)
+		compose, err = measureCompose(ctx, min(o.rounds, 3))
 		figures = append(figures, compose...)
 	}
 	if (o.only == "" || o.only == "paired") && err == nil {

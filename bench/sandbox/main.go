@@ -32,6 +32,8 @@ type options struct {
 	warmCreates int
 	unpacked    bool
 	egress      bool
+	burstCPU    int
+	idleCores   float64
 	clones      int
 	forkSize    int
 	filesMiB    int
@@ -122,6 +124,8 @@ func run(ctx context.Context) error {
 	flag.IntVar(&o.rounds, "n", 11, "rounds; families whose rounds take seconds make at most 5")
 	flag.IntVar(&o.warmCreates, "warm-creates", 100, "warm: creates at each concurrency")
 	flag.BoolVar(&o.egress, "egress", false, "warm: give each sandbox an egress policy, which takes firewall rules")
+	flag.IntVar(&o.burstCPU, "burst", 100, "burstcpu: creates at once")
+	flag.Float64Var(&o.idleCores, "idle-cores", 0.1, "burstcpu: the machine counts as idle once it uses no more than this many cores")
 	flag.IntVar(&o.clones, "clones", 100, "clone: clones in one call")
 	flag.BoolVar(&o.unpacked, "unpacked", false, "interpreter: only unpack the template's packages, which is quicker but leaves Python's modules uncompiled")
 	flag.IntVar(&o.forkSize, "fork-size", 20, "fork: clones in one call")
@@ -144,7 +148,7 @@ func run(ctx context.Context) error {
 		}
 		o.levels = append(o.levels, n)
 	}
-	if min(o.rounds, o.growthFrom, o.warmCreates, o.clones, o.forkSize, o.filesMiB, o.smallFiles, o.saves, o.saveMiB, o.saveFiles, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
+	if min(o.rounds, o.growthFrom, o.warmCreates, o.burstCPU, o.clones, o.forkSize, o.filesMiB, o.smallFiles, o.saves, o.saveMiB, o.saveFiles, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
 		return errors.New("every count and size must be at least 1")
 	}
 	if o.accel != "kvm" && o.accel != "tcg" {

@@ -56,8 +56,6 @@ func measureWakeVsRelease(ctx context.Context, o options) {
 	})
 }
 
-const largeBurst = 100
-
 // measureBurstCPU compares the CPU time of the whole machine, which must be otherwise idle. The sandboxes are small, so
 // that all fit a host with two cores.
 func measureBurstCPU(ctx context.Context, o options) {
@@ -66,10 +64,10 @@ func measureBurstCPU(ctx context.Context, o options) {
 	withStarters(ctx, o, "64Mi", func(rigs [2]*rig) {
 		var wall [2]samples
 		cpu := inTurns(min(o.rounds, 3), func(i int, into *samples) {
-			before := settledCPU(ctx)
+			before := settledCPU(ctx, o.idleCores)
 			wall[i].take(func() {
 				var all errgroup.Group
-				for range largeBurst {
+				for range o.burstCPU {
 					all.Go(func() error {
 						box, err := rigs[i].Master.CreateSandbox(ctx, q)
 						if err != nil {
@@ -80,16 +78,16 @@ func measureBurstCPU(ctx context.Context, o options) {
 				}
 				bench.Check(all.Wait())
 			})
-			*into = append(*into, settledCPU(ctx)-before)
+			*into = append(*into, settledCPU(ctx, o.idleCores)-before)
 		})
-		note := fmt.Sprintf("%d creates of the starter at once, each with a command and a delete", largeBurst)
+		note := fmt.Sprintf("%d creates of the starter at once, each with a command and a delete", o.burstCPU)
 		o.ratio("sandbox.burst_cpu_vs_release", cpu[0], cpu[1], "the CPU time of "+note+", and of the refills")
 		o.ratio("sandbox.burst_time_vs_release", wall[0][1:], wall[1][1:], note)
 	})
 }
 
-// settledCPU waits until the machine has been almost idle for a second, and returns the CPU time that it has used.
-func settledCPU(ctx context.Context) time.Duration {
+// settledCPU waits until the machine has used at most idleCores for a second, and returns its total CPU time.
+func settledCPU(ctx context.Context, idleCores float64) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, waitTime)
 	defer cancel()
 	for before := machineCPU(); ; {
@@ -97,7 +95,7 @@ func settledCPU(ctx context.Context) time.Duration {
 			bench.Check(fmt.Errorf("waiting for an idle machine: %w", err))
 		}
 		now := machineCPU()
-		if now-before <= time.Second/10 {
+		if (now - before).Seconds() <= idleCores {
 			return now
 		}
 		before = now

@@ -19,9 +19,6 @@ import (
 	"github.com/paddock-dev/paddock/test/ociimage"
 )
 
-// workPackages are added to Debian's smallest image.
-const workPackages = "bash,coreutils,git,python3,python3-pip,python3-pip-whl,python3-setuptools-whl,libpython3.11-testsuite,gcc,libc6-dev,zlib1g-dev"
-
 // job is one kind of work. Its scripts run in an empty directory, and only run is timed.
 type job struct {
 	name         string
@@ -93,7 +90,7 @@ func (o options) chosenJobs(all []job) []job {
 
 // makeWorkTemplate builds the template "work", and returns its files.
 func (r *rig) makeWorkTemplate(ctx context.Context) tarball.Opener {
-	files := ociimage.File(bench.Script(ctx, "scripts/image.sh", workPackages))
+	files := ociimage.File(bench.Script(ctx, "scripts/work-image.sh"))
 	r.makeTemplateOf(ctx, "work", files)
 	return files
 }

@@ -18,13 +18,6 @@ import (
 	"github.com/paddock-dev/paddock/test/scale"
 )
 
-const (
-	samples = 300 // of each request
-	// settleTime covers the first full pass of a new master over the hosts.
-	settleTime = time.Minute
-	idleTime   = time.Minute
-)
-
 // result is what one size has given.
 type result struct {
 	upgrade             upgradeResult
@@ -38,11 +31,11 @@ type result struct {
 
 func growth(ctx context.Context, o options, db string) []bench.Figure {
 	var at [2]result
-	for i, part := range o.parts {
-		bench.Check(bench.Try(fmt.Sprintf("1/%d of the size", part), func() { at[i] = measure(ctx, o, db, scale.Full.Part(part), i == 0 && db == "mariadb") }))
+	for i, size := range o.sizes {
+		bench.Check(bench.Try(fmt.Sprintf("%d sleeping sandboxes", size.Sleeping), func() { at[i] = measure(ctx, o, db, size, i == 0 && db == "mariadb") }))
 		log.Printf("%+v", at[i])
 	}
-	return figures(db, at[0], at[1])
+	return figures(db, o.samples, at[0], at[1])
 }
 
 func measure(ctx context.Context, o options, db string, size scale.Size, serving bool) (r result) {
@@ -58,12 +51,12 @@ func measure(ctx context.Context, o options, db string, size scale.Size, serving
 	log.Print("upgrading")
 	r.upgrade = c.upgrade(ctx, o, serving, sleepers)
 	log.Print("measuring")
-	sleep(ctx, time.Until(r.upgrade.started.Add(settleTime)))
+	sleep(ctx, time.Until(r.upgrade.started.Add(o.settleTime)))
 	masters, database := c.cpu()
-	sleep(ctx, idleTime)
+	sleep(ctx, o.idleTime)
 	mastersNow, databaseNow := c.cpu()
-	r.idleMasters, r.idleDB = (mastersNow-masters).Seconds()/idleTime.Seconds(), (databaseNow-database).Seconds()/idleTime.Seconds()
-	r.requests = c.timeRequests(ctx, sleepers)
+	r.idleMasters, r.idleDB = (mastersNow-masters).Seconds()/o.idleTime.Seconds(), (databaseNow-database).Seconds()/o.idleTime.Seconds()
+	r.requests = c.timeRequests(ctx, o.samples, sleepers)
 	for _, m := range c.masters {
 		if r.peakMB = max(r.peakMB, float64(bench.Must(bench.PeakKiB(m.cmd.Process.Pid)))/1024); m.warnings() != "" {
 			log.Print("a master has warned:\n", m.warnings())
@@ -112,7 +105,7 @@ func (c *cluster) delete(ctx context.Context, id string) error {
 }
 
 // timeRequests makes one request at a time, with the largest tenant's key. The kinds take turns.
-func (c *cluster) timeRequests(ctx context.Context, sleepers *sleepers) map[string]float64 {
+func (c *cluster) timeRequests(ctx context.Context, samples int, sleepers *sleepers) map[string]float64 {
 	created, job := make(chan string, samples), c.Templates+c.Queued-1
 	for scale.TenantOf(job) != 0 {
 		job--
@@ -154,7 +147,7 @@ func (c *cluster) timeRequests(ctx context.Context, sleepers *sleepers) map[stri
 	return medians
 }
 
-func figures(db string, small, full result) []bench.Figure {
+func figures(db string, samples int, small, full result) []bench.Figure {
 	name := func(figure string) string {
 		if db == "sqlite" {
 			figure += ".sqlite"

@@ -9,12 +9,6 @@ import (
 	"github.com/paddock-dev/paddock/test/scale"
 )
 
-// outageTime is longer than master.host_stale_after, and than the time left to the sandboxes of endangered.
-const (
-	outageTime = 20 * time.Second
-	timeLeft   = 15 * time.Second
-)
-
 func (c *cluster) awaitHosts(ctx context.Context, since time.Time) {
 	c.await(ctx, 20*time.Millisecond, `SELECT COUNT(*) FROM host WHERE heard_us < ? OR readiness <> 'ready'`, since.UnixMicro())
 }
@@ -25,13 +19,13 @@ func (c *cluster) awaitHosts(ctx context.Context, since time.Time) {
 func (c *cluster) outages(ctx context.Context, o options, sleepers *sleepers) (recovery map[string]time.Duration, expired int64) {
 	defer c.load(ctx, sleepers, func(error) {})() // requests fail during an outage
 	recovery = map[string]time.Duration{}
-	end := c.History + c.Sleeping
+	end, timeLeft := c.History+c.Sleeping, o.outageTime*3/4
 	outage := func(name string, begin, finish func()) {
 		first, last := scale.ID("i", end-c.Sleeping/20), scale.ID("i", end-1)
 		end -= c.Sleeping / 20
 		bench.Check(c.Exec(ctx, `UPDATE sandbox SET expires_us = ? WHERE id BETWEEN ? AND ?`, time.Now().Add(timeLeft).UnixMicro(), first, last))
 		begin()
-		sleep(ctx, outageTime)
+		sleep(ctx, o.outageTime)
 		ended := time.Now()
 		finish()
 		c.awaitHosts(ctx, ended)

@@ -15,7 +15,6 @@ import (
 const (
 	clients = 64
 	rounds  = 3
-	each    = 2000 // transitions of a round
 
 	// agents is how many sandboxes a client wakes in turn, so that each has long been paused by then.
 	agents = 4
@@ -63,12 +62,12 @@ func median(all []cost, by func(cost) float64) cost {
 func cycles(ctx context.Context, o options) []bench.Figure {
 	var costs [2]cost
 	for i, program := range []string{o.released, o.paddock} {
-		bench.Check(bench.Try(program, func() { costs[i] = newCluster(ctx, program, "mariadb", empty).cycle(ctx) }))
+		bench.Check(bench.Try(program, func() { costs[i] = newCluster(ctx, program, "mariadb", empty).cycle(ctx, o.each) }))
 	}
 	return []bench.Figure{{Name: "scale.cycle_cpu_vs_release", Value: costs[1].total() / costs[0].total(), Unit: "x", N: rounds, Note: fmt.Sprintf("%v, over %v", costs[1], costs[0])}}
 }
 
-func (c *cluster) cycle(ctx context.Context) cost {
+func (c *cluster) cycle(ctx context.Context, each int) cost {
 	type agent struct {
 		id     string
 		host   *cubelets.Host
@@ -116,7 +115,7 @@ func deletes(ctx context.Context, o options) (figures []bench.Figure) {
 
 // deleteRates compares the rates of deletes and of pruning with that of creates, and measures the history that they leave.
 func deleteRates(ctx context.Context, o options) []bench.Figure {
-	c := newCluster(ctx, o.paddock, "mariadb", empty)
+	c, each := newCluster(ctx, o.paddock, "mariadb", empty), o.each
 	var creates, removes []cost
 	ids := make(chan string, each)
 	perSandbox := c.added(ctx, "scale.bytes_per_sandbox", rounds*each, func() {
@@ -131,7 +130,7 @@ func deleteRates(ctx context.Context, o options) []bench.Figure {
 	})
 	rate := func(c cost) float64 { return c.rate }
 	create, remove := median(creates, rate), median(removes, rate)
-	lives, pruned := 1/(1/create.rate+1/remove.rate), rounds*each/c.prune(ctx).Seconds()
+	lives, pruned := 1/(1/create.rate+1/remove.rate), float64(rounds*each)/c.prune(ctx, rounds*each).Seconds()
 	return []bench.Figure{
 		{Name: "scale.deletes_vs_creates", Value: remove.rate / create.rate, Unit: "x", N: rounds, Note: fmt.Sprintf("a delete takes %v, and a create %v", remove, create)},
 		{Name: "scale.prune_vs_writes", Value: pruned / lives, Unit: "x", N: 1, Note: fmt.Sprintf("the rows of %.0f sandboxes a second are pruned, and at most %.0f are created and deleted", pruned, lives)},
@@ -143,11 +142,11 @@ func deleteRates(ctx context.Context, o options) []bench.Figure {
 // pages of deleted rows later, in the background, and the tables would shrink during the measurement.
 func wakeBytes(ctx context.Context, o options) bench.Figure {
 	c := newCluster(ctx, o.paddock, "mariadb", empty)
-	return c.added(ctx, "scale.bytes_per_wake", rounds*each+clients*agents, func() { c.cycle(ctx) })
+	return c.added(ctx, "scale.bytes_per_wake", rounds*o.each+clients*agents, func() { c.cycle(ctx, o.each) })
 }
 
 // prune ages the whole history, and returns how long the master takes to delete it once it has begun.
-func (c *cluster) prune(ctx context.Context) time.Duration {
+func (c *cluster) prune(ctx context.Context, sandboxes int) time.Duration {
 	const left = `SELECT (SELECT COUNT(*) FROM sandbox) + (SELECT COUNT(*) FROM audit) + (SELECT COUNT(*) FROM usage_interval) + (SELECT COUNT(*) FROM submission) + (SELECT MAX(seq) - MIN(seq) FROM event_log)`
 	bench.Must(c.DB.WithLock(ctx, "paddock_master_forget", time.Minute, func(ctx context.Context) error {
 		for table, column := range map[string]string{"sandbox": "changed_us", "audit": "at_us", "usage_interval": "ended_us", "submission": "created_us", "event_log": "at_us"} {
@@ -157,7 +156,7 @@ func (c *cluster) prune(ctx context.Context) time.Duration {
 		}
 		return nil
 	}))
-	c.await(ctx, 20*time.Millisecond, `SELECT COUNT(*) = ? FROM sandbox`, rounds*each)
+	c.await(ctx, 20*time.Millisecond, `SELECT COUNT(*) = ? FROM sandbox`, sandboxes)
 	began := time.Now()
 	c.await(ctx, 100*time.Millisecond, left)
 	return time.Since(began)

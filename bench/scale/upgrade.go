@@ -80,7 +80,7 @@ func (c *cluster) upgrade(ctx context.Context, o options, serving bool, sleepers
 				failed.Add(1)
 			}
 		})
-		sleep(ctx, 10*time.Second)
+		sleep(ctx, o.mixedTime)
 	}
 	if c.dbPID != 0 {
 		stopWriter = background(ctx, 1, 20*time.Millisecond, func(ctx context.Context) {
@@ -98,7 +98,7 @@ func (c *cluster) upgrade(ctx context.Context, o options, serving bool, sleepers
 	r.started, r.migration = time.Now(), time.Since(began)
 	if serving {
 		c.serve(append(old, masters...)...)
-		sleep(ctx, 10*time.Second)
+		sleep(ctx, o.mixedTime)
 	}
 	c.serve(masters...)
 	for _, m := range old {

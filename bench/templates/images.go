@@ -30,16 +30,16 @@ type layerPlan struct {
 	seed  byte
 }
 
-// version returns the layers of one version of the image: 700 MB, of which the
-// third layer has about 1 MB and is another in each version. It grows by more
+// version returns the layers of one version of the image. Three layers add up to size,
+// and the one called app has about 1 MB and is another in each version. It grows by more
 // than a chunk, so that all that lies over it moves: the worst that a layer of
 // this size can do.
-func version(n byte) []layerPlan {
+func version(n byte, size int64) []layerPlan {
 	return []layerPlan{
-		{"base", 120 * mib, 1},
-		{"tools", 280 * mib, 2},
+		{"base", size * 12 / 67, 1},
+		{"tools", size * 28 / 67, 2},
 		{"app", 700 * 1024 * int64(n), 100 + n},
-		{"data", 270 * mib, 4},
+		{"data", size * 27 / 67, 4},
 	}
 }
 
@@ -54,14 +54,14 @@ const manifestType = "application/vnd.oci.image.manifest.v1+json"
 
 // makeImages writes the blobs of both versions as a registry keeps them, and
 // returns their manifests.
-func makeImages(dir string) (manifests [][]byte) {
+func makeImages(dir string, size int64) (manifests [][]byte) {
 	blobs := filepath.Join(dir, "sha256")
 	bench.Check(os.MkdirAll(blobs, 0o700))
 	made := map[byte]blob{}
 	for n := byte(1); n <= 2; n++ {
 		var layers []blob
 		var ids []string
-		for _, l := range version(n) {
+		for _, l := range version(n, size) {
 			b, ok := made[l.seed]
 			if !ok {
 				b = writeLayer(blobs, l)

@@ -24,6 +24,7 @@ type options struct {
 	tasks    int
 	unshared int
 	largeMB  int64
+	imageMiB int64
 	layout   string // of the evaluation's base images
 	work     string
 	bin      string
@@ -56,12 +57,16 @@ func main() {
 	flags.IntVar(&o.tasks, "tasks", 20, "tasks of the evaluation")
 	flags.IntVar(&o.unshared, "unshared", 5, "tasks of the evaluation to repeat without sharing; each needs 2.5 GB")
 	flags.Int64Var(&o.largeMB, "large-mb", 10_000, "size of the large image, which needs five times that space")
+	flags.Int64Var(&o.imageMiB, "distributed-mib", 670, "size of the files in the image that is distributed")
 	flags.StringVar(&o.work, "work", "", "scratch directory on a real disk, of 10 GB, or more for the evaluation and the large image (default: that of temporary files)")
 	flags.StringVar(&o.bin, "bin", "bin", "directory of paddock, paddock-guest and runsc")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
 	bench.Main("bench/templates", func(ctx context.Context) error {
 		if o.rounds < 1 {
 			return fmt.Errorf("-n %d: at least one round is needed", o.rounds)
+		}
+		if o.imageMiB < 1 {
+			return errors.New("-distributed-mib must be positive")
 		}
 		if *only != "" && !slices.Contains(names, *only) {
 			return fmt.Errorf("-only must be one of: %s", strings.Join(names, ", "))

@@ -64,7 +64,7 @@ type rig struct {
 func newRig(ctx context.Context, o options) *rig {
 	dir := bench.TempDir(o.work)
 	r := &rig{dir: dir, hosts: map[string]*benchHost{}, centre: telemetry.NewRegistry()}
-	r.openRegistry(ctx)
+	r.openRegistry(ctx, o)
 
 	// The settings need the addresses, and the handlers need the settings.
 	front, centre := httptest.NewUnstartedServer(nil), httptest.NewUnstartedServer(nil)
@@ -103,9 +103,9 @@ func newRig(ctx context.Context, o options) *rig {
 }
 
 // openRegistry makes the images and a registry that has them.
-func (r *rig) openRegistry(ctx context.Context) {
+func (r *rig) openRegistry(ctx context.Context, o options) {
 	blobs := filepath.Join(r.dir, "registry")
-	manifests := makeImages(blobs)
+	manifests := makeImages(blobs, o.imageMiB*mib)
 	s := httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0)), registry.WithBlobHandler(registry.NewDiskBlobHandler(blobs))))
 	bench.Cleanup(func() error { s.Close(); return nil })
 	r.ref = strings.TrimPrefix(s.URL, "http://") + "/bench"

@@ -29,7 +29,7 @@ func TestClusterGuide(t *testing.T) {
 	// A call that a master takes with it may fail. Sessions and the run must not, and creates must continue.
 	l = load.Start(t, s)
 	for i, o := range load.Outages {
-		l.Lose(o, s.Control[i%2])
+		l.Lose(o, s.Control[i%2], load.OutageTime)
 	}
 	r := l.Stop()
 	for _, err := range r.Failures {

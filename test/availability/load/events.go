@@ -39,16 +39,16 @@ var Outages = []Outage{
 	{"cut off", (*site.Machine).CutOff, (*site.Machine).Reconnect},
 }
 
-// outageTime exceeds the times after which a silent host is unknown and a dead master's locks pass on.
-const outageTime = 35 * time.Second
+// OutageTime exceeds the times after which a silent host is unknown and a dead master's locks pass on.
+const OutageTime = 35 * time.Second
 
 // Lose takes one master away for a while, and returns that period. The other master must serve before it returns.
-func (l *Load) Lose(o Outage, m *site.Machine) (from, to time.Time) {
+func (l *Load) Lose(o Outage, m *site.Machine, d time.Duration) (from, to time.Time) {
 	l.tb.Helper()
 	from = time.Now()
 	l.tb.Logf("%s %s is %s", from.UTC().Format("15:04:05.000"), m.Name, o.Name)
 	o.Begin(m)
-	time.Sleep(outageTime)
+	time.Sleep(d)
 	l.Settle()
 	to = time.Now()
 	o.End(m)
