@@ -74,7 +74,7 @@ var otherRuns = []run{
 
 	{"build", "", "-n 1 -context-mib 1", "build.vs_buildah build.cached_vs_cold build.cached_cpu_vs_release build.peak_mb"},
 
-	{"console", "", "-n 1 -stored 100", "console.first_load_kb console.log_memory_growth console.list_growth"},
+	{"console", "", "-n 1 -stored 110", "console.first_load_kb console.log_memory_growth console.list_growth"},
 
 	{"control", "", "-n 1 -span 100ms", `control.fenced_writes_vs_commits.mariadb control.fenced_writes_vs_commits.sqlite control.fence_vs_commits.mariadb
 		control.parallel_speedup.mariadb control.projects_vs_siblings.mariadb control.handover_ms.released control.handover_ms.killed
