@@ -6,6 +6,8 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -38,6 +40,10 @@ func (p project) steps() []job {
 
 // measureProjects works on each project in turn under runc, in a sandbox and under stock runsc, all with the same limits.
 func measureProjects(ctx context.Context, r *rig) {
+	chosen := slices.DeleteFunc(slices.Clone(projects), func(p project) bool { return r.work != "" && !slices.Contains(strings.Split(r.work, ","), p.name) })
+	if len(chosen) == 0 {
+		bench.Check(fmt.Errorf("-work: no project is called %q", r.work))
+	}
 	root := filepath.Join(r.Dir, "root")
 	unpack(ctx, r.starterFiles(ctx), root)
 	addMirror(ctx, root)
@@ -53,19 +59,19 @@ func measureProjects(ctx context.Context, r *rig) {
 		runc := r.container(ctx, root, []string{"runc"}, limits, "/bin/sleep", "infinity").place()
 		runsc := r.container(ctx, root, []string{r.stockRunsc(), "--network=none"}, limits, "/bin/sleep", "infinity").place()
 		var logSums [2]float64
-		for _, p := range projects {
+		for _, p := range chosen {
 			total := r.timeProject(ctx, p, []place{runc, ours, runsc})
 			for i := range logSums {
-				logSums[i] += math.Log(bench.P50(total[1+i])/bench.P50(total[0])) / float64(len(projects))
+				logSums[i] += math.Log(bench.P50(total[1+i])/bench.P50(total[0])) / float64(len(chosen))
 			}
+			r.ratio("sandbox.project_vs_stock."+p.name, total[1], total[2], "ours took "+bench.Range(total[1])+", and stock runsc "+bench.Range(total[2]))
 		}
 		const note = "geometric mean of the projects' clone, install, type check and tests, over runc"
-		r.report("sandbox.project_vs_runc", math.Exp(logSums[0]), "x", r.projectRounds(), note)
-		r.report("sandbox.project_peer_vs_runc", math.Exp(logSums[1]), "x", r.projectRounds(), "the same for stock runsc")
+		r.report("sandbox.project_vs_runc", math.Exp(logSums[0]), "x", r.fewRounds(), note)
+		r.report("sandbox.project_peer_vs_runc", math.Exp(logSums[1]), "x", r.fewRounds(), "the same for stock runsc")
+		r.report("sandbox.project_vs_stock", math.Exp(logSums[0]-logSums[1]), "x", r.fewRounds(), "the first of those two over the second")
 	}))
 }
-
-func (o options) projectRounds() int { return min(o.rounds, 3) }
 
 // timeProject reports each step, and returns the times of whole rounds in each place.
 func (r *rig) timeProject(ctx context.Context, p project, places []place) (total []samples) {
@@ -76,8 +82,10 @@ func (r *rig) timeProject(ctx context.Context, p project, places []place) (total
 			bench.Must(where.time(ctx, step))
 		}
 	}
-	for range r.projectRounds() {
-		for i, where := range places {
+	for round := range r.fewRounds() {
+		for turn := range places {
+			i := (round + turn) % len(places) // Each place is first in some rounds.
+			where := places[i]
 			var sum time.Duration
 			for s, step := range steps {
 				d := bench.Must(where.time(ctx, step))

@@ -54,7 +54,7 @@ func (f *fixture) mustSeeSize(what, id string, s size) {
 	if s.milliCPU <= 1000 {
 		f.mustUseCores(what, id, 1)
 	} else {
-		f.mustUseCores(what, id, runtime.NumCPU())
+		f.awaitCores(what, id, 2, runtime.NumCPU())
 	}
 }
 

@@ -170,9 +170,7 @@ func (s *Runner) adopt(ctx context.Context) bool {
 		return false
 	}
 	s.pruneSaved(ctx, "")
-	if s.can.FasterOnOneCore && fitsOneCore(e) {
-		s.logPinFailure(ctx, s.env.cores.Adopt(s.box.ID, s.group, e.Kernel.PID))
-	}
+	s.adoptPin(ctx)
 	s.mounted = true
 	s.steps = e.Steps
 	if s.steps == nil {

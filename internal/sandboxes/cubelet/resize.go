@@ -50,6 +50,9 @@ func (c *Cubelet) Resize(ctx context.Context, id string, milliCPU, memBytes int6
 				s.update(func() { s.setSizeLocked(before) })
 				return err
 			}
+			if fitsOneCore(before) {
+				s.pinWhileSerial()
+			}
 		}
 		if err := s.applySize(ctx, e); err != nil {
 			return fault.Wrap(fault.RuntimeFailed, err, "limits of sandbox %s", id)
@@ -96,7 +99,7 @@ func (s *Runner) commitResize(ctx context.Context, e journal.Entry) error {
 			Cause: err, Remedy: "try again, or pause and resume the sandbox first",
 		}
 	}
-	if !fitsOneCore(e) { // a restarted cubelet would not know that a sandbox of this size is pinned
+	if !fitsOneCore(e.Resources) {
 		if err := s.env.cores.Unpin(s.box.ID); err != nil {
 			return fault.Wrap(fault.RuntimeFailed, err, "CPU affinity of sandbox %s", s.id)
 		}

@@ -13,6 +13,7 @@ import (
 // watch calls handleExit when the kernel of s exits, unless the cubelet stops first. The caller
 // holds the ledger's lock, except during recovery.
 func (s *Runner) watch() {
+	s.pinWhileSerial()
 	kernel := s.status.Kernel
 	s.env.wg.Go(func() {
 		if err := kernel.Wait(s.env.baseCtx); err == nil {

@@ -88,6 +88,11 @@ func (d *Driver) LimitEvents(ctx context.Context, id string) (events runtime.Lim
 	return events, err
 }
 
+// AwaitDemand implements runtime.DemandReporter. A sandbox that another runsc started does not know the call.
+func (d *Driver) AwaitDemand(ctx context.Context, id string, pinned bool) error {
+	return d.call(ctx, id, "AwaitDemand", pinned, &struct{}{})
+}
+
 // call makes one call on the control socket of a sandbox. The runsc program would take
 // much longer to start than the call takes.
 func (d *Driver) call(ctx context.Context, id, method string, arg, result any, files ...*os.File) error {

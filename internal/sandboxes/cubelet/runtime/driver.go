@@ -120,3 +120,10 @@ type limiter interface {
 	// Stalled returns fault.DiskFull if a sandbox was stopped when the driver last looked.
 	Stalled(id string) error
 }
+
+// DemandReporter is a Driver that knows whether the programs of a sandbox would run at the same time.
+type DemandReporter interface {
+	// AwaitDemand returns when a pinned sandbox needs more cores, or when one that is not pinned needs only one.
+	// It fails when the sandbox stops. The result is untrusted.
+	AwaitDemand(ctx context.Context, id string, pinned bool) error
+}
