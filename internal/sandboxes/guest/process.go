@@ -242,15 +242,20 @@ func (p *process) close() {
 // any remaining children, because closing the pipes would kill them.
 func (g *Guest) supervise(p *process) {
 	var pumps, drains sync.WaitGroup
+	batch := &batcher{emit: p.broadcast}
+	emit := batch.add
+	if p.in != nil { // Whoever writes the input may be waiting for each answer.
+		emit = p.broadcast
+	}
 	// The pumps take over what the ordered reader leaves, which is usually only the end of each pipe.
-	relayInOrder := sync.OnceFunc(func() { p.order.relay(p.broadcast) })
+	relayInOrder := sync.OnceFunc(func() { p.order.relay(emit) })
 	for _, o := range p.outputs {
 		ready := make(chan struct{})
 		pumps.Add(1)
 		drains.Go(func() {
 			defer o.file.Close()
 			relayInOrder()
-			open := p.pump(o)
+			open := pump(o, emit)
 			pumps.Done()
 			<-ready
 			if open {
@@ -266,6 +271,7 @@ func (g *Guest) supervise(p *process) {
 		_ = o.file.SetReadDeadline(time.Now().Add(outputGracePeriod)) // the file may be closed
 	}
 	pumps.Wait()
+	batch.flush()
 	p.finish(p.child.status)
 	g.startCommand.recordExit(p, p.child.status, p.endedAt)
 	g.table.retire(p)
@@ -277,14 +283,14 @@ func (g *Guest) supervise(p *process) {
 }
 
 // pump relays one stream until it ends or its deadline passes, and reports whether it is still open.
-func (p *process) pump(o output) (open bool) {
+func pump(o output, emit func(output, []byte)) (open bool) {
 	buffer := make([]byte, chunkSize)
 	for {
 		n, err := o.file.Read(buffer)
-		p.broadcast(o, buffer[:n])
+		emit(o, buffer[:n])
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return p.flushPipe(o, buffer)
+			return flushPipe(o, buffer, emit)
 		case err != nil:
 			return false // a terminal ends with EIO, a pipe with EOF
 		}
@@ -292,7 +298,7 @@ func (p *process) pump(o output) (open bool) {
 }
 
 // flushPipe relays the output that an exited process left in the pipe because its subscribers were slow.
-func (p *process) flushPipe(o output, buffer []byte) (open bool) {
+func flushPipe(o output, buffer []byte, emit func(output, []byte)) (open bool) {
 	if err := o.file.SetReadDeadline(time.Time{}); err != nil {
 		return false
 	}
@@ -311,7 +317,7 @@ func (p *process) flushPipe(o output, buffer []byte) (open bool) {
 		if n <= 0 {
 			return errors.Is(err, syscall.EAGAIN) || errors.Is(err, syscall.EINTR)
 		}
-		p.broadcast(o, buffer[:n])
+		emit(o, buffer[:n])
 		sum += n
 	}
 	return true
