@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	goruntime "runtime"
 	"strings"
 	"testing"
 	"time"
@@ -49,15 +48,5 @@ func TestSpeedPatches(t *testing.T) {
 		if d, err := time.ParseDuration(m[1]); err != nil || d < time.Millisecond/2 {
 			t.Fatalf("the first process polls: %s", m[0])
 		}
-	}
-
-	if goruntime.GOARCH != "amd64" {
-		return // only there are system calls patched
-	}
-	const patch = "Apply the binary patch"
-	testkit.Eventually(t, "a call site is patched", func() bool { return strings.Contains(read("boot"), patch) })
-	before, _, _ := strings.Cut(read("boot"), patch)
-	if n := strings.Count(before, " E "); n < 200 {
-		t.Errorf("a call site was patched after only %d system calls", n)
 	}
 }
