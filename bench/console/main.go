@@ -21,10 +21,11 @@ func run(ctx context.Context) error {
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
 	rounds := flags.Int("n", 21, "loads of each list")
 	stored := flags.Int("stored", 10_000, "sandboxes in the long list; the short one has 100")
+	minutes := flags.Int("log-minutes", 60, "minutes' worth of logs that the tab follows")
 	only := flags.String("only", "", "measure only load, logs or list")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
-	if *rounds < 1 || *stored < shortList {
-		return fmt.Errorf("-n must be positive, and -stored at least %d", shortList)
+	if min(*rounds, *minutes) < 1 || *stored < shortList {
+		return fmt.Errorf("-n and -log-minutes must be positive, and -stored at least %d", shortList)
 	}
 	if !slices.Contains([]string{"", "load", "logs", "list"}, *only) {
 		return fmt.Errorf("-only %q: use load, logs or list", *only)
@@ -41,7 +42,7 @@ func run(ctx context.Context) error {
 			}
 		}
 		measure("load", s.firstLoad)
-		measure("logs", s.logMemory)
+		measure("logs", func() bench.Figure { return s.logMemory(*minutes) })
 		measure("list", func() bench.Figure { return s.listGrowth(*rounds, *stored) })
 	})
 	return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))

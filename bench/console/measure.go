@@ -17,13 +17,13 @@ import (
 
 const shortList = 100
 
-// chatter prints an hour of logs at 100 lines of 100 bytes a second, in two halves. It waits for the
-// file /tmp/N before half N, and takes five minutes, because the guest drops output above
+// chatter prints the logs of $0 minutes at 100 lines of 100 bytes a second, in two halves. It waits for the
+// file /tmp/N before half N. An hour's logs take five minutes, because the guest drops output above
 // 128 KiB a second.
 const chatter = `echo ready
 for half in 1 2; do
 	until [ -e /tmp/$half ]; do sleep 0.1; done
-	for burst in $(seq 150); do
+	for burst in $(seq $(($0 * 5 / 2))); do
 		seq 1200 | sed "s/.*/$half-$burst & GET \/api\/items?page=& 200, a line of an ordinary server with some padding at the end ...../"
 		sleep 1
 	done
@@ -67,18 +67,18 @@ func (s *server) firstLoad() bench.Figure {
 	}
 }
 
-func (s *server) logMemory() bench.Figure {
+func (s *server) logMemory(minutes int) bench.Figure {
 	created, err := s.Master.CreateSandbox(s.tb.Context(), client.SandboxCreateRequest{
-		TemplateID: cluster.Template, Timeout: new(int64(-1)), Containers: []client.Container{{Command: []string{"sh", "-c", chatter}}},
+		TemplateID: cluster.Template, Timeout: new(int64(-1)), Containers: []client.Container{{Command: []string{"sh", "-c", chatter, fmt.Sprint(minutes)}}},
 	})
 	s.Check(err)
-	var at [3]struct{ Resident, Heap, Received float64 } // the start, half an hour, an hour
+	var at [3]struct{ Resident, Heap, Received float64 } // at the start, and after each half
 	s.browser(&at, "logs", created.SandboxID)
 	s.Check(s.Master.DeleteSandbox(s.tb.Context(), created.SandboxID))
 	return bench.Figure{
 		Name: "console.log_memory_growth", Value: at[2].Resident / at[1].Resident, Unit: "x", N: 1,
-		Note: fmt.Sprintf("the tab's memory after the sandbox printed an hour's worth of logs (%.0f MB of 36 received) over half an hour's: process %.0f, %.0f and %.0f MB from the start on, JavaScript heap %.1f, %.1f and %.1f MB",
-			at[2].Received/1e6, at[0].Resident/1e6, at[1].Resident/1e6, at[2].Resident/1e6, at[0].Heap/1e6, at[1].Heap/1e6, at[2].Heap/1e6),
+		Note: fmt.Sprintf("the tab's memory after the sandbox printed the logs of %d minutes (%.0f MB of %.0f received), over that after half of them: process %.0f, %.0f and %.0f MB from the start on, JavaScript heap %.1f, %.1f and %.1f MB",
+			minutes, at[2].Received/1e6, 0.6*float64(minutes), at[0].Resident/1e6, at[1].Resident/1e6, at[2].Resident/1e6, at[0].Heap/1e6, at[1].Heap/1e6, at[2].Heap/1e6),
 	}
 }
 

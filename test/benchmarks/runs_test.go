@@ -33,7 +33,7 @@ var sandboxRuns = []run{
 	{"sandbox", "first", "-n 1", "sandbox.first_command_vs_exec"},
 	{"sandbox", "containerd", "-n 1", "sandbox.first_command_vs_containerd.cold sandbox.first_command_vs_containerd.warm"},
 	{"sandbox", "work", "-n 1 -work python", "sandbox.work_vs_native.python"},
-	{"sandbox", "projects", "-n 1", "sandbox.project_vs_runc sandbox.project_peer_vs_runc"},
+	{"sandbox", "projects", "-n 1 -work python", "sandbox.project_vs_runc sandbox.project_peer_vs_runc sandbox.project_vs_stock"},
 	{"sandbox", "twocpus", "-n 1 -work python", "sandbox.work_two_cpus_vs_release.python"},
 	{"sandbox", "drivers", "-n 1 -work python -drivers oci", "sandbox.driver_vs_native.oci.python"},
 	{"sandbox", "fork", "-n 1 -fork-size 2", "sandbox.clone_vs_cold sandbox.clone_vs_cold_sustained"},
@@ -74,7 +74,7 @@ var otherRuns = []run{
 
 	{"build", "", "-n 1 -context-mib 1", "build.vs_buildah build.cached_vs_cold build.cached_cpu_vs_release build.peak_mb"},
 
-	{"console", "", "-n 1 -stored 110", "console.first_load_kb console.log_memory_growth console.list_growth"},
+	{"console", "", "-n 1 -stored 110 -log-minutes 1", "console.first_load_kb console.log_memory_growth console.list_growth"},
 
 	{"control", "", "-n 1 -span 100ms", `control.fenced_writes_vs_commits.mariadb control.fenced_writes_vs_commits.sqlite control.fence_vs_commits.mariadb
 		control.parallel_speedup.mariadb control.projects_vs_siblings.mariadb control.handover_ms.released control.handover_ms.killed
