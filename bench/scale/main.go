@@ -72,7 +72,8 @@ func main() {
 		if *shrink < 1 || *shrink > 3 || slices.ContainsFunc(names, func(name string) bool { return parts[name] == nil }) {
 			return fmt.Errorf("-only %q -shrink %d: see -help", *only, *shrink)
 		}
-		if o.plan = fullPlan(*shrink); *smoke {
+		o.plan = fullPlan(*shrink)
+		if *smoke {
 			o.plan = smokePlan()
 		}
 		if os.Geteuid() == 0 {

@@ -38,13 +38,14 @@ func (s *Runner) pinWhileSerial() {
 		return
 	}
 	ctx, kernel, cores := s.env.baseCtx, s.status.Kernel, &s.env.cores
-	key := fmt.Sprint(s.box.ID, " ", kernel.PID) // The sandbox's next kernel may have the same ID.
+	key := fmt.Sprint(s.box.ID, " ", kernel.PID) // After a resume or a rollback, a new kernel may have the same ID.
 	s.env.wg.Go(func() {
 		defer cores.Forget(key)
 		for reporter.AwaitDemand(ctx, s.box.ID, false) == nil && kernel.Alive() {
 			err := cores.Pin(key, s.group, kernel.PID)
 			if err == nil {
-				_ = reporter.AwaitDemand(ctx, s.box.ID, true) // After a failure, nobody would notice parallel work.
+				// The sandbox is also unpinned if this call fails, because only the call reports parallel work.
+				_ = reporter.AwaitDemand(ctx, s.box.ID, true)
 			}
 			if !kernel.Alive() {
 				return
