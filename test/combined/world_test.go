@@ -24,8 +24,8 @@ const (
 	template  = "box"
 	hostSlots = 2
 
-	// A sandbox has one or two units of CPU and memory.
-	unitCPU, unitBytes      = 500, 128 << 20
+	// A sandbox has one or two units of CPU and memory. With two, it has more than one CPU, so a real host pins and unpins it while it runs.
+	unitCPU, unitBytes      = 1000, 128 << 20
 	layerBytes, volumeBytes = 64 << 20, 16 << 20
 	quotaUnits              = 4
 )
