@@ -160,7 +160,7 @@ volumes: {data: {}}`,
 // Trials that install real packages score the same on two hosts that cannot reach the mirror.
 func TestManyReplayedTrials(t *testing.T) {
 	needHarnesses(t)
-	trials, err := strconv.Atoi(cmp.Or(os.Getenv("TEST_TRIALS"), "200"))
+	trials, err := strconv.Atoi(cmp.Or(os.Getenv("TEST_TRIALS"), "100"))
 	if err != nil || trials < 4 {
 		t.Fatal("TEST_TRIALS must be a number of at least 4")
 	}

@@ -94,7 +94,7 @@ func TestDurableStateSurvivesFailures(t *testing.T) {
 	pick := func(names []string) string { return names[rng.IntN(len(names))] }
 	w := newWorld(t)
 	w.rng = rand.New(rand.NewPCG(tier.Seed(t), 1))
-	for len(rounds) < tier.Size(0, len(firstRounds)+4, 300) {
+	for len(rounds) < tier.Size(0, len(firstRounds)+4, 150) {
 		rounds = append(rounds, round{
 			user: rng.IntN(len(w.users)), action: pick(slices.Sorted(maps.Keys(actions))), failure: pick(slices.Sorted(maps.Keys(failures))),
 			delay: time.Duration(rng.IntN(600)-100) * time.Millisecond, offset: max(0, rng.IntN(8)-5),

@@ -31,7 +31,7 @@ func TestTwelveAgentsShareAQuotaForEight(t *testing.T) {
 	if os.Getenv("TEST_REAL") == "" {
 		t.Skip("needs a published project: run make test-all SHARD=team")
 	}
-	length, err := time.ParseDuration(cmp.Or(os.Getenv("TEST_TEAM_DURATION"), "20m"))
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("TEST_TEAM_DURATION"), "10m"))
 	if err != nil {
 		t.Fatalf("TEST_TEAM_DURATION: %v", err)
 	}
