@@ -105,6 +105,13 @@ slice() {
 	scripts/test-suite.sh slice "${selected[@]}" || die "the slice failed. To repeat it: make test-slice TEST_SEED=$TEST_SEED"
 }
 
+# Some shards start sandboxes that reserve 10 GiB each. On a full host, they wait for many minutes before they fail.
+warn_of_low_disk() {
+	local dir=${TMPDIR:-/tmp} free
+	free=$(df --output=avail --block-size=1G "$dir" | tail -1)
+	((free >= 30)) || say "warning: $dir has only $((free)) GiB free, and some shards need 30 GiB"
+}
+
 run() {
 	local glob name matches at began result count=0 chosen=() failed=()
 	choose_seed
@@ -125,6 +132,7 @@ run() {
 	for name in "${chosen[@]}"; do
 		at=$(revision)
 		assigned=$(tests)
+		warn_of_low_disk
 		began=$SECONDS result=passed
 		say "shard $name ($((++count)) of ${#chosen[@]}, about $(minutes "$name") min) on $at with TEST_SEED=$TEST_SEED"
 		# tee outlives Ctrl-C, so that a shard can print while it cleans up.
