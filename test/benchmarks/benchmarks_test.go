@@ -36,6 +36,13 @@ func TestSandboxBenchmark(t *testing.T) {
 	runAll(t, sandboxRuns)
 }
 
+func TestE2BBenchmark(t *testing.T) {
+	if os.Getenv("TEST_REAL") == "" {
+		t.Skip("needs the benchmarks' peers and images: run make test-all SHARD=benchmarks-e2b")
+	}
+	runAll(t, e2bRuns)
+}
+
 func TestOtherBenchmarks(t *testing.T) {
 	if os.Getenv("TEST_REAL") == "" {
 		t.Skip("needs the benchmarks' peers and images: run make test-all SHARD=benchmarks")

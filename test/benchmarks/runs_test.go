@@ -66,6 +66,15 @@ var sandboxRuns = []run{
 	{"sandbox", "files", "-driver microvm -n 1 -files 100", "sandbox.restore_files_vs_empty sandbox.snapshot_files_ms"},
 }
 
+var e2bRuns = []run{
+	{"e2b", "e2b", "-n 1 -burst 2 -stored 1000", "e2b.create_vs_native e2b.burst_failed e2b.list_growth"},
+	{"e2b", "paired", "-n 1", "e2b.paired.command e2b.paired.create"},
+	{"e2b", "python", "-n 1", "python.first_command_vs_e2b"},
+	{"e2b", "compose", "-n 1", "python.compose_warm_vs_cold python.compose_cold_vs_release python.compose_warm_vs_release python.compose_template_mb"},
+	{"e2b", "desktop", "-desktops 1", "desktop.fork_vs_cold desktop.clone_memory_share"},
+	{"e2b", "job", "-tasks 2", "evals.cold_job_vs_docker evals.job_vs_docker evals.oci_job_vs_docker"},
+}
+
 var otherRuns = []run{
 	{"availability", "deploy", "-smoke", "availability.deploy_failed availability.deploy_sdk_failed"},
 	{"availability", "upgrade", "-smoke", "availability.upgrade_failed availability.upgrade_sdk_failed"},
@@ -90,13 +99,6 @@ var otherRuns = []run{
 	{"create", "image", "-n 1", "create.image_vs_template"},
 
 	{"docker", "", "-n 1 -execs 1 -instances 1 -containers 2", "docker.run_vs_engine docker.exec_vs_engine docker.harness_vs_engine docker.harness_oci_vs_engine docker.client_mb"},
-
-	{"e2b", "e2b", "-n 1 -burst 2 -stored 1000", "e2b.create_vs_native e2b.burst_failed e2b.list_growth"},
-	{"e2b", "paired", "-n 1", "e2b.paired.command e2b.paired.create"},
-	{"e2b", "python", "-n 1", "python.first_command_vs_e2b"},
-	{"e2b", "compose", "-n 1", "python.compose_warm_vs_cold python.compose_cold_vs_release python.compose_warm_vs_release python.compose_template_mb"},
-	{"e2b", "desktop", "-desktops 1", "desktop.fork_vs_cold desktop.clone_memory_share"},
-	{"e2b", "job", "-tasks 2", "evals.cold_job_vs_docker evals.job_vs_docker evals.oci_job_vs_docker"},
 
 	{"egress", "", "-n 1 -duration 200ms -open 2 -creates 1", `egress.passthrough_vs_direct egress.inject_vs_mitmproxy egress.memory egress.upstream_vs_direct
 		egress.upstream_memory egress.create_without_rules egress.replay_vs_mirror egress.replay_mb egress.replay_trial_vs_live`},
