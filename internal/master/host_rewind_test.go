@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -156,6 +157,44 @@ func TestALostSnapshotThatTurnsUpOutlivesItsRow(t *testing.T) {
 }
 
 // rewindHost gives a host the counter of an early backup.
+// Only a heartbeat shows that the database is older than a host. If the recovery ended before that heartbeat, deletions
+// would be suspended again a moment later.
+func TestRecoveryWaitsForTheHeartbeatsOfHostsThatRespond(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		r, h := withMachine(t, dsn, "a/1")
+		h.hush()
+		r.rewindHost(h.id)
+		var resp client.RecoverResponse
+		done := make(chan error, 1)
+		go func() {
+			var err error
+			resp, err = r.api.Recover(t.Context(), client.RecoverRequest{})
+			done <- err
+		}()
+		h.awaitSweeps()
+		h.speak()
+		must(t, <-done)
+		if len(resp.Ended) != 1 || resp.Ended[0].Location != installdb.Host(h.id) || len(resp.Warnings) > 0 {
+			t.Fatalf("the recovery ended %v, with the warnings %q", resp.Ended, resp.Warnings)
+		}
+	})
+}
+
+func TestRecoveryNamesAHostThatSendsNoHeartbeat(t *testing.T) {
+	t.Parallel()
+	r, h := withMachine(t, sqlite(t), "a/1")
+	h.hush()
+	r.crash()
+	r.cfg.Master.HostStaleAfter = time.Second
+	r.start()
+	resp, err := r.api.Recover(t.Context(), client.RecoverRequest{})
+	must(t, err)
+	if len(resp.Warnings) != 1 || !strings.Contains(resp.Warnings[0], "host "+string(h.id)+" sends no heartbeats") {
+		t.Fatalf("the warnings are %q", resp.Warnings)
+	}
+}
+
 func (r *rig) rewindHost(id host.ID) {
 	r.update(func(ctx context.Context, tx *store.Tx) error {
 		return tx.ExecAll(ctx, 1, `UPDATE installation_location SET counter = 1 WHERE name = ?`, []byte(installdb.Host(id)))

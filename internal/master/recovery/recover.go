@@ -3,9 +3,7 @@ package recovery
 import (
 	"context"
 	"errors"
-	"maps"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -56,15 +54,9 @@ func (svc *Service) serveRecover(r *http.Request, req client.RecoverRequest) (cl
 	return rc.resp, err
 }
 
-func (rc *run) recover(ctx context.Context) (err error) {
-	if rc.hosts, err = rc.Holders.Inventories(ctx); err != nil {
+func (rc *run) recover(ctx context.Context) error {
+	if err := rc.surveyHosts(ctx); err != nil {
 		return err
-	}
-	for _, id := range slices.Sorted(maps.Keys(rc.hosts)) {
-		if rc.hosts[id] == nil {
-			rc.resp.Warnings = append(rc.resp.Warnings, "host "+string(id)+
-				" does not respond, and may have later state; if it is lost, run `paddock host remove --force "+string(id)+"`")
-		}
 	}
 	used, err := rc.Copies.StoreInUse(ctx)
 	if err == nil && used {
