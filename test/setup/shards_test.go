@@ -110,6 +110,15 @@ func TestShardSelectionAndSeeds(t *testing.T) {
 	}
 }
 
+func TestShardsWarnOfAFullDisk(t *testing.T) {
+	c := newCheckout(t, threeShards).withoutSetup()
+	write(t, c.path(".tools/bin/df"), "#!/bin/sh\necho Avail\necho \"  $FREE\"\n")
+	c.runs("a", true, "FREE=29 "+runShards+" a", "has only 29 GiB free")
+	if out := c.expect(true, "FREE=30 "+runShards+" a"); strings.Contains(out, "warning") {
+		t.Errorf("a disk with enough space caused a warning:\n%s", out)
+	}
+}
+
 func TestShardsRunTheirOwnTests(t *testing.T) {
 	c := newCheckout(t, "one 1 long test,builds p:\nrest 1 long test .\nfuzz 1 fuzz test .").withoutSetup()
 	c.addTests("p", "func TestLong(t *testing#T) { tier#Long(t) }", "func TestQuick(t *testing#T) {}")
