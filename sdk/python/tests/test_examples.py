@@ -25,7 +25,9 @@ def base(client: Client) -> None:
 def output_of(client: Client, program: str, *arguments: Path) -> str:
     before = {box.id for box in client.sandboxes()}
     done = subprocess.run([sys.executable, "-X", "dev", EXAMPLES / program, *arguments], env=child_environment(), capture_output=True, text=True)
-    assert (done.returncode, done.stderr, {box.id for box in client.sandboxes()} - before) == (0, "", set())
+    # In development mode, asyncio also reports every step that takes over 100 ms, which only shows that the machine is busy.
+    warnings = re.sub(r"(?m)^Executing <.*> took [\d.]+ seconds\n", "", done.stderr)
+    assert (done.returncode, warnings, {box.id for box in client.sandboxes()} - before) == (0, "", set())
     return done.stdout
 
 
