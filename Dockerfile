@@ -1,7 +1,7 @@
 # Builds Paddock from this clone, for compose.yaml. See docs/guides/container.md.
-FROM golang:1.26 AS go
+FROM golang:1.27 AS go
 
-FROM node:22-trixie-slim AS build
+FROM node:26-trixie-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git
 COPY --from=go /usr/local/go /usr/local/go
 ENV PATH=/usr/local/go/bin:$PATH

@@ -31,7 +31,7 @@ interpreter() (
 	ruff check --no-cache && ruff format --no-cache --diff && mypy --cache-dir "$ROOT/.cache/mypy"
 )
 interpreter_kernel() (
-	PATH=$TOOLS/node22/bin:$TOOLS/web/node_modules/.bin:$PATH
+	PATH=$TOOLS/web/node_modules/.bin:$PATH
 	dir=internal/templates/starter/files/interpreter
 	tsc -p $dir && eslint --config web/eslint.config.js $dir
 )
@@ -46,7 +46,7 @@ manual() (
 	ruff check --no-cache --config test/ruff.toml tools/docs && ruff format --no-cache --config test/ruff.toml --diff tools/docs && scripts/docs.sh
 )
 examples() (
-	PATH=$TOOLS/python/bin:$TOOLS/node22/bin:$TOOLS/web/node_modules/.bin:$PATH
+	PATH=$TOOLS/python/bin:$TOOLS/web/node_modules/.bin:$PATH
 	ruff check --no-cache examples && ruff format --no-cache --diff examples/{python,openapi,sdk} &&
 		PYTHONPATH=$TOOLS/e2b-python mypy --strict --cache-dir "$ROOT/.cache/mypy" examples/python &&
 		MYPYPATH=sdk/python/src PYTHONPATH=$TOOLS/sdk-python mypy --strict --cache-dir "$ROOT/.cache/mypy-sdk" examples/sdk &&

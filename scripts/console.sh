@@ -34,7 +34,7 @@ types() {
 
 case ${1:-} in
 modules)
-	is_node v18 node && has npm || die "the web console needs Node 18 or newer, and npm"
+	is_new_node node && has npm || die "the web console needs Node $NODE_MAJOR or newer, and npm"
 	modules web web
 	;;
 build)
@@ -47,7 +47,6 @@ build)
 	;;
 types) types ;;
 check)
-	PATH=$TOOLS/node22/bin:$PATH # some of ESLint's packages need Node 20
 	types
 	mapfile -t inputs < <(find . -mindepth 1 -maxdepth 1 ! -name .tmp ! -name node_modules)
 	for script in formatted tsc lint; do

@@ -102,6 +102,10 @@ await() {
 # module proxy. No other version will do: gVisor's assembly has offsets into the Go runtime's structs.
 gvisor_go() { GOTOOLCHAIN=go$(sed -n 's/^go //p' "$ROOT/tools/runsc/go.mod") "$@"; }
 
+# old_go COMMAND...: runs a command with the Go that tools/runsc/previous/go.mod names as its toolchain.
+# The gVisor of releases 0.1.0 and 0.2.0 reads the Go runtime's private structs, so it stays with the series that it was written for.
+old_go() { GOTOOLCHAIN=$(sed -n 's/^toolchain //p' "$ROOT/tools/runsc/previous/go.mod") "$@"; }
+
 # runsc_stamp TREE: identifies the gVisor that a source tree builds.
 runsc_stamp() {
 	echo "$(find "$1/tools/runsc" "$1/scripts/runsc.sh" -type f -print0 | LC_ALL=C sort -z | xargs -0 cat | sha256sum | cut -c1-16)-$(go env GOVERSION)"

@@ -29,7 +29,7 @@ release() {
 		elif is_current_gvisor "$tree"; then
 			cp "$ROOT/bin/runsc" "$tree/bin/"
 		else
-			machine_go quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
+			old_go quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
 		fi
 		mv -f "$tree/bin/$program" "$out/$program.new" # a move between file systems is not atomic
 		mv -f "$out/$program.new" "$out/$program"
@@ -39,9 +39,9 @@ release() {
 # With the Go and the flags of `make build`, the packages that have not changed come from the build cache.
 release 0.5.0 a419365f6ee6df9718dcc946e76f41f402dd60bd "$TOOLS/released-a419365f" paddock paddock-guest paddock-vminit runsc
 if [ "${1:-}" = all ]; then
-	# These get the machine's Go, as they did when they were released. That also tests data that an older standard library wrote.
-	machine_go release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" paddock paddock-guest paddock-vminit runsc
-	machine_go release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
-	machine_go release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc
-	machine_go release 0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released" paddock paddock-guest runsc
+	# These get Go 1.26, as they did when they were released. That also tests data that an older standard library wrote.
+	old_go release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" paddock paddock-guest paddock-vminit runsc
+	old_go release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
+	old_go release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc
+	old_go release 0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released" paddock paddock-guest runsc
 fi

@@ -86,7 +86,7 @@ compile() {
 	go build -trimpath -buildvcs=false -o "$1" -ldflags "-s -w -X $module/runsc/version.version=paddock-$(pinned Version) ${2:-}" $module/runsc
 }
 
-# The previous revision is built with the machine's Go, as its releases were.
+# build_previous compiles the old runtime, for build_current to embed.
 build_previous() {
 	local pin=$pin/previous
 	patched_module "$work/previous"
@@ -111,7 +111,7 @@ case $#:${1:-}:${2:-} in
 2:export:*) export_tree "$2" ;;
 2:unbundled:/*) build_current "$2" ;;
 1:/*)
-	machine_go build_previous
+	old_go build_previous
 	build_current "$1"
 	;;
 *) die "usage: runsc.sh [unbundled] /PATH | open DIR | export DIR" ;;

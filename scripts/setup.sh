@@ -54,7 +54,7 @@ docs) provide_site_generator; exit ;;
 chart) provide_chart_tools; exit ;;
 kubernetes) provide_chart_tools; provide_kubernetes; exit ;;
 package) programs=run ;;
-docker) quiet "Docker" "$ROOT/scripts/docker-engine.sh"; exit ;;
+docker) quiet "Docker" "$ROOT/scripts/docker-engine.sh"; from_conda image-node nodejs=$NODE_VERSION; exit ;;
 arm64)
 	install_missing qemu-system-aarch64=qemu-system-arm umoci=umoci
 	provide_busybox
@@ -64,7 +64,7 @@ arm64)
 ui)
 	"$0" run
 	provide_browser
-	provide_node22
+	provide_node
 	modules test/oidc oidc
 	quiet "base image" "$ROOT/scripts/image.sh"
 	exit
@@ -108,14 +108,14 @@ docker-harnesses)
 everyday)
 	"$0" run
 	provide_pip
-	provide_node22
+	provide_node
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "image with everyday tools" "$ROOT/scripts/everyday-image.sh"
 	exit
 	;;
 downloads)
 	"$0" run
-	from_conda package-managers python=3.13 pip uv nodejs=22.22.3 rust
+	from_conda package-managers python=3.13 pip uv nodejs=$NODE_VERSION rust
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh"
 	exit
@@ -242,7 +242,6 @@ fi
 [ "$level" = run ] || provide_cube_sdk
 [ "$level" = run ] || provide_sdk_packages
 [[ $level != test && $level != check ]] || python_packages examples/openapi/requirements.txt openapi-python openapi-python-client
-[ "$level" = run ] || provide_node22
 [ "$level" != test ] || provide_provider_sdks
 [ "$level" != test ] || provide_chart_tools
 [[ $level != test && $level != bench ]] || provide_traefik

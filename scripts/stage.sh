@@ -41,7 +41,7 @@ licences() {
 # notices: prints the licences of everything that is linked into the programs.
 notices() {
 	local list
-	list=$(modules "$ROOT" ./cmd/... && gvisor_go modules "$ROOT/tools/runsc" tool && machine_go modules "$ROOT/tools/runsc/previous" tool)
+	list=$(modules "$ROOT" ./cmd/... && gvisor_go modules "$ROOT/tools/runsc" tool && old_go modules "$ROOT/tools/runsc/previous" tool)
 	cat <<-EOF
 		Paddock's programs contain the following software.
 

@@ -5,9 +5,9 @@
 #        test-ui.sh restart       restart that server's `paddock up`, after bin/paddock has changed
 #        test-ui.sh enter CMD...  run a command, such as paddock, against that server
 . "$(dirname "$0")/lib.sh"
+. "$ROOT/scripts/node.sh"
 cd "$ROOT"
-PATH=$TOOLS/node22/bin:$PATH
-printf '%s\n' v20 "$(node --version 2>/dev/null)" | sort -CV || die "the browser tests need Node 20 or newer: run scripts/setup.sh ui"
+is_new_node node || die "the browser tests need Node $NODE_MAJOR or newer: run scripts/setup.sh ui"
 
 # A server holds the lock for as long as it runs.
 mkdir -p web/.tmp

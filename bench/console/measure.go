@@ -46,7 +46,7 @@ func newServer(tb cluster.TB) *server {
 func (s *server) browser(result any, args ...string) {
 	link, err := s.Master.CreateConsoleLink(s.tb.Context())
 	s.Check(err)
-	node := service.Tool("node22", "bin", "node")
+	node := service.Tool("node", "bin", "node")
 	if _, err := os.Stat(node); err != nil {
 		node = "node"
 	}

@@ -1,8 +1,8 @@
 package store
 
 import (
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 )
 
 // bodyFormat holds the JSON options for row bodies. Encoding must be deterministic, because workspacedb detects

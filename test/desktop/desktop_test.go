@@ -22,7 +22,7 @@ func TestDesktop(t *testing.T) {
 	c := cluster.Start(t, cluster.Options{Env: append(internet, "PADDOCK_MEM_OVERCOMMIT=3", "PADDOCK_HOST_TOKEN="+strings.Repeat("h", 32))})
 	rig.AddDesktop(t, c, os.Getenv("TEST_DESKTOP_IMAGE"))
 	vars := rig.Env(t, c)
-	vars["PATH"] = service.Tool("node22", "bin") + ":" + os.Getenv("PATH")
+	vars["PATH"] = service.Tool("node", "bin") + ":" + os.Getenv("PATH")
 	vars["CHROMIUM"] = cmp.Or(os.Getenv("CHROMIUM"), "chromium")
 	vars["E2B_MODULES"] = service.Tool("desktop", "node_modules")
 	vars["MASTER_URL"] = "http://" + c.Getenv("PADDOCK_MASTER_LISTEN")

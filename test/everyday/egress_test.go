@@ -33,7 +33,7 @@ func egress(t *testing.T, c *cluster.Cluster, internet *rig.Internet) {
 	// The image has the interpreters of pip and npm, but not their code.
 	pip, err := exec.Command("/usr/bin/python3", "-c", "import pip; print(pip.__path__[0], end='')").Output()
 	c.Check(err)
-	npm, err := filepath.EvalSymlinks(service.Tool("node22", "bin", "npm"))
+	npm, err := filepath.EvalSymlinks(service.Tool("node", "bin", "npm"))
 	c.Check(err)
 	c.Must("sandbox", "cp", string(pip), s.id+":/opt/pip")
 	c.Must("sandbox", "cp", filepath.Join(npm, "../.."), s.id+":/opt/npm")

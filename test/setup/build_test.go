@@ -56,9 +56,9 @@ func TestGoWithKnownFlawsIsRefused(t *testing.T) {
 	goMod, err := os.ReadFile("../../go.mod")
 	must(t, err)
 	write(t, c.path("go.mod"), string(goMod))
-	for version, accepted := range map[string]bool{"go1.25.13": false, "go1.26.5": false, "go1.26.6": true, "go1.26.10": true, "go1.27.3": true} {
+	for version, accepted := range map[string]bool{"go1.26.12": false, "go1.27.1": false, "go1.27.2": true, "go1.27.10": true, "go1.28.0": true} {
 		write(t, c.path(".tools/bin/go"), "#!/bin/sh\necho "+version+"\n")
-		if out := c.expect(accepted, "unset MACHINE_GOROOT; "+withPrograms+"check_machine"); !accepted && !strings.Contains(out, "install go1.26.6 or newer") {
+		if out := c.expect(accepted, "unset MACHINE_GOROOT; "+withPrograms+"check_machine"); !accepted && !strings.Contains(out, "install go1.27.2 or newer") {
 			t.Errorf("the refusal of %s does not name the version to install:\n%s", version, out)
 		}
 	}

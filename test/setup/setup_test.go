@@ -94,11 +94,11 @@ func TestDemoInstallsDebiansKeys(t *testing.T) {
 
 func TestNodeIsProvidedUnlessTheMachinesWillDo(t *testing.T) {
 	t.Parallel()
-	for machine, want := range map[string]string{"exit 127": "v22.22.3\n", "echo v12.22.9": "v22.22.3\n", "echo v20.1.0": "v20.1.0\n"} {
+	for machine, want := range map[string]string{"exit 127": "v26.10.0\n", "echo v24.9.0": "v26.10.0\n", "echo v26.1.0": "v26.1.0\n"} {
 		s := &system{t, t.TempDir()}
 		for _, name := range []string{"node", "npm"} {
 			write(t, s.path("own/"+name), "#!/bin/sh\n"+machine+"\n")
-			write(t, s.path("conda/bin/"+name), "#!/bin/sh\necho v22.22.3\n")
+			write(t, s.path("conda/bin/"+name), "#!/bin/sh\necho v26.10.0\n")
 		}
 		got := s.must(`PATH=$TOOLS/bin:$DPKG_ROOT/own:$PATH
 			from_conda() { mkdir -p "$TOOLS"; cp -r "$DPKG_ROOT/conda" "$TOOLS/$1"; }

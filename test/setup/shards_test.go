@@ -19,7 +19,7 @@ func newCheckout(t *testing.T, table string) checkout {
 	t.Parallel()
 	c := checkout{&system{t, t.TempDir()}}
 	must(t, os.CopyFS(c.path("scripts"), os.DirFS("../../scripts")))
-	write(t, c.path("go.mod"), "module github.com/paddock-dev/paddock\n\ngo 1.26.6\n\ntoolchain "+runtime.Version()+"\n")
+	write(t, c.path("go.mod"), "module github.com/paddock-dev/paddock\n\ngo 1.27.2\n\ntoolchain "+runtime.Version()+"\n")
 	write(t, c.path("test/shards.txt"), table+"\nrace 9 race test .\n")
 	write(t, c.path("p/p_test.go"), "package p\n")
 	write(t, c.path(".gitignore"), "/.*\n")

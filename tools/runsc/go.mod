@@ -2,7 +2,7 @@
 // depends on stays out of the product.
 module github.com/paddock-dev/paddock/tools/runsc
 
-go 1.27.3
+go 1.27.5
 
 tool (
 	gvisor.dev/gvisor/runsc

@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
+	"encoding/json/v2"
 	"github.com/go-jose/go-jose/v4"
-	"github.com/go-json-experiment/json"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"

@@ -9,8 +9,8 @@ import (
 
 // standIns makes the Dockerfile's base images, because the tests reach no registry:
 //   - debian:13-slim is a minimal Debian 13.
-//   - node:22-trixie-slim is the starter base, which is Debian 13 with Debian's Node and npm.
-//   - golang:1.26 has only this machine's Go.
+//   - node:26-trixie-slim is the starter base, which is Debian 13, with conda-forge's Node and npm in /usr/local.
+//   - golang:1.27 has only this machine's Go.
 const standIns = `stand_in() {
 	docker import - imported >/dev/null
 	docker build --quiet --tag "$1" - <<-EOF
@@ -21,8 +21,8 @@ const standIns = `stand_in() {
 	EOF
 }
 stand_in debian:13-slim <debian.tar
-stand_in node:22-trixie-slim <base.tar.gz
-docker import go.tar golang:1.26`
+stand_in node:26-trixie-slim <node.tar
+docker import go.tar golang:1.27`
 
 // fillCaches lays this machine's caches over those of the Dockerfile, in place of downloads.
 const fillCaches = `for pair in go=/root/go/pkg build=/root/.cache/go-build npm=/root/.npm; do
@@ -45,8 +45,9 @@ func TestComposeFromAClone(t *testing.T) {
 
 		cd "$ROOT/root" && cp "$DOWNLOADS/debian.tar" . && mkdir oci && tar -xf dist/*.tar -C oci
 		tar -xf "oci/$(jq -r '.[0].Layers[1]' oci/manifest.json)" -C oci
-		cp "$(ls -S oci/usr/share/paddock/base/blobs/sha256/* | head -n 1)" base.tar.gz
-		rm -r oci dist`, "ROOT="+root, "DOWNLOADS="+downloads)
+		gzip -dc "$(ls -S oci/usr/share/paddock/base/blobs/sha256/* | head -n 1)" >node.tar
+		tar -rf node.tar --transform 's,^\.,usr/local,S' -C "$NODE" ./bin ./lib
+		rm -r oci dist`, "ROOT="+root, "DOWNLOADS="+downloads, "NODE="+service.Tool("image-node"))
 	e := startEngine(t, root)
 	mux := http.NewServeMux()
 	mux.Handle("/runtime/", http.StripPrefix("/runtime", http.FileServer(http.Dir(downloads+"/mirror"))))

@@ -99,13 +99,13 @@ func Env(tb testing.TB, c *cluster.Cluster, flags ...string) map[string]string {
 	return vars
 }
 
-// Node returns a command that runs Node 22 with only the given variables. E2B_MODULES names the
+// Node returns a command that runs Node with only the given variables. E2B_MODULES names the
 // directory of the pinned clients.
 func Node(tb testing.TB, vars map[string]string, args ...string) *exec.Cmd {
 	tb.Helper()
-	node := service.Tool("node22", "bin", "node")
+	node := service.Tool("node", "bin", "node")
 	if _, err := os.Stat(node); err != nil {
-		tb.Fatalf("Node 22 is missing: run make setup: %v", err)
+		tb.Fatalf("Node is missing: run make setup: %v", err)
 	}
 	cmd := exec.CommandContext(tb.Context(), node, args...)
 	cmd.Env = []string{"PATH=" + filepath.Dir(node), "HOME=" + tb.TempDir(), "NO_UPDATE_NOTIFIER=1", "E2B_MODULES=" + service.Tool("e2b", "node_modules")}

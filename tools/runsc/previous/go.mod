@@ -3,6 +3,8 @@ module github.com/paddock-dev/paddock/tools/runsc/previous
 
 go 1.26.3
 
+toolchain go1.26.12
+
 tool gvisor.dev/gvisor/runsc
 
 require (

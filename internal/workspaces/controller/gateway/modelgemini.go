@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/internal/fault"
