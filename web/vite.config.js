@@ -2,7 +2,6 @@ import { defineConfig } from 'vite';
 import { compress } from './build/compress.js';
 import { notices, workerNotices } from './build/notices.js';
 
-// Vite 6 is the last major version that runs on Debian 12's Node 18.
 export default defineConfig({
   base: '/ui/',
   cacheDir: '.tmp/vite',
@@ -14,9 +13,7 @@ export default defineConfig({
     target: 'es2022',
     modulePreload: { polyfill: false },
     reportCompressedSize: false,
-    rollupOptions: {
-      // Libraries mark their modules "use client", which matters only for server rendering.
-      onwarn: (warning, warn) => warning.code === 'MODULE_LEVEL_DIRECTIVE' || warn(warning),
-    },
+    // Libraries mark their modules "use client", which matters only for server rendering.
+    rolldownOptions: { checks: { moduleLevelDirective: false } },
   },
 });
