@@ -79,6 +79,7 @@ func (a *App) Root(groups ...Group) *cobra.Command {
 	f.StringVarP(&a.Output, "output", "o", "table", "output format: table, json or yaml; PADDOCK_OUTPUT overrides the default")
 	_ = c.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	c.SetFlagErrorFunc(flagError)
+	c.SetUsageFunc(withPlainSwitches(c.UsageFunc()))
 	for _, g := range groups {
 		if len(g.Commands) == 0 {
 			continue

@@ -15,6 +15,20 @@ import (
 
 func helpRemedy(c *cobra.Command) string { return "see `" + c.CommandPath() + " --help`" }
 
+// withPlainSwitches makes usage print a Boolean flag as "--force", where pflag would print "--force[=true|false]".
+func withPlainSwitches(usage func(*cobra.Command) error) func(*cobra.Command) error {
+	return func(c *cobra.Command) error {
+		for _, flags := range []*pflag.FlagSet{c.LocalFlags(), c.InheritedFlags()} {
+			flags.VisitAll(func(f *pflag.Flag) {
+				if f.Value.Type() == "bool" {
+					f.Value = struct{ pflag.Value }{f.Value} // This hides the method by which pflag knows such a flag.
+				}
+			})
+		}
+		return usage(c)
+	}
+}
+
 // flagError explains why the flags of c could not be parsed.
 func flagError(c *cobra.Command, err error) error {
 	before := c.Flags().Args() // the arguments that precede the flag
