@@ -3,9 +3,10 @@
 import asyncio
 import dataclasses
 import json
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Any
-from urllib.parse import unquote, urlencode
+from urllib.parse import unquote, urlencode, urlsplit
 
 from websockets.asyncio import client
 from websockets.asyncio.client import ClientConnection, connect
@@ -21,26 +22,37 @@ _TICK = 2  # seconds between the master's keepalives
 _KEEPALIVE_TICKS = 5
 _SILENT_TICKS = 5
 _UNREADY_TICKS = 30  # a master without its database may send nothing but keepalives
+_LIBRARY: Any = client  # for its private parts, which differ between its versions
 
 
 class _Connect(connect):
     def process_redirect(self, exc: Exception) -> Exception:
         return exc  # a redirect would disclose the key
 
-    async def create_connection(self) -> ClientConnection:
-        """The library would send a proxy's user and password still percent-encoded."""
-        if not isinstance(self.proxy, str) or "%" not in self.proxy:
-            return await super().create_connection()
-        library: Any = client
-        proxy, uri = library.parse_proxy(self.proxy), library.parse_uri(self.uri)
-        proxy = dataclasses.replace(proxy, username=unquote(proxy.username), password=unquote(proxy.password))
-        transport = await library.connect_http_proxy(proxy, uri, ssl=proxy.scheme == "https" or None)
-        connection = self.protocol_factory(uri)
-        transport.set_protocol(connection)
-        if uri.secure:
-            transport = await asyncio.get_running_loop().start_tls(transport, connection, self.connection_kwargs["ssl"], server_hostname=uri.host)
-        connection.connection_made(transport)
-        return connection
+    async def create_connection(self: Any) -> ClientConnection:
+        """Versions 15 and 16 of the library call this method."""
+        return await _open(self, _LIBRARY.connect.create_connection, self.protocol_factory, self.connection_kwargs["ssl"])
+
+    async def open_tcp_connection(self: Any) -> ClientConnection:
+        """Version 17 calls this one instead."""
+        return await _open(self, _LIBRARY.connect.open_tcp_connection, self.factory, self.create_connection_kwargs["ssl"])
+
+
+async def _open(
+    dialer: connect, usual: Callable[[connect], Awaitable[ClientConnection]], factory: Callable[[Any], ClientConnection], tls: Any
+) -> ClientConnection:
+    """Opens the connection. Before version 17.2, the library would send a proxy's user and password still percent-encoded."""
+    if not isinstance(dialer.proxy, str) or "%" not in dialer.proxy:
+        return await usual(dialer)
+    login, uri = urlsplit(dialer.proxy), _LIBRARY.parse_uri(dialer.uri)
+    proxy = dataclasses.replace(_LIBRARY.parse_proxy(dialer.proxy), username=unquote(login.username or ""), password=unquote(login.password or ""))
+    transport = await _LIBRARY.connect_http_proxy(proxy, uri, ssl=proxy.scheme == "https" or None)
+    connection = factory(uri)
+    transport.set_protocol(connection)
+    if uri.secure:
+        transport = await asyncio.get_running_loop().start_tls(transport, connection, tls, server_hostname=uri.host)
+    connection.connection_made(transport)
+    return connection
 
 
 class Socket:
