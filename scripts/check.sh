@@ -27,7 +27,7 @@ tidy() {
 }
 interpreter() (
 	cd internal/templates/starter/files/interpreter
-	PATH=$TOOLS/python/bin:$PATH
+	PATH=$TOOLS/python-checks/bin:$PATH
 	ruff check --no-cache && ruff format --no-cache --diff && mypy --cache-dir "$ROOT/.cache/mypy"
 )
 interpreter_kernel() (
@@ -36,17 +36,17 @@ interpreter_kernel() (
 	tsc -p $dir && eslint --config web/eslint.config.js $dir
 )
 python_tests() (
-	PATH=$TOOLS/python/bin:$PATH
+	PATH=$TOOLS/python-checks/bin:$PATH
 	ruff check --no-cache test && ruff format --no-cache --diff test || exit
 	others=(--no-cache --config test/ruff.toml bench/docker bench/e2b internal/templates/starter/files/desktop)
 	ruff check "${others[@]}" && ruff format --diff "${others[@]}"
 )
 manual() (
-	PATH=$TOOLS/python/bin:$PATH
+	PATH=$TOOLS/python-checks/bin:$PATH
 	ruff check --no-cache --config test/ruff.toml tools/docs && ruff format --no-cache --config test/ruff.toml --diff tools/docs && scripts/docs.sh
 )
 examples() (
-	PATH=$TOOLS/python/bin:$TOOLS/web/node_modules/.bin:$PATH
+	PATH=$TOOLS/python-checks/bin:$TOOLS/web/node_modules/.bin:$PATH
 	ruff check --no-cache examples && ruff format --no-cache --diff examples/{python,openapi,sdk} &&
 		PYTHONPATH=$TOOLS/e2b-python mypy --strict --cache-dir "$ROOT/.cache/mypy" examples/python &&
 		MYPYPATH=sdk/python/src PYTHONPATH=$TOOLS/sdk-python mypy --strict --cache-dir "$ROOT/.cache/mypy-sdk" examples/sdk &&
@@ -54,7 +54,7 @@ examples() (
 )
 python_sdk() (
 	cd sdk/python
-	PATH=$TOOLS/python/bin:$PATH
+	PATH=$TOOLS/python-checks/bin:$PATH
 	PYTHONPATH=$TOOLS/docs "$PYTHON" tools/generate.py --check && ruff check --no-cache && ruff format --no-cache --diff &&
 		PYTHONPATH=$TOOLS/sdk-python mypy --cache-dir "$ROOT/.cache/mypy-sdk"
 )
@@ -62,8 +62,8 @@ generated_client() (
 	out=$(mktemp -d)
 	trap 'rm -rf "$out"' EXIT
 	export PYTHONPATH=$TOOLS/openapi-python
-	cp examples/openapi/main.py "$out" && cd "$out" && PATH=/usr/bin:/bin "$ROOT/examples/openapi/generate.sh" &&
-		"$TOOLS/python/bin/mypy" --strict --follow-imports silent main.py
+	cp examples/openapi/main.py "$out" && cd "$out" && PATH=$TOOLS/python/bin:/usr/bin:/bin "$ROOT/examples/openapi/generate.sh" &&
+		"$TOOLS/python-checks/bin/mypy" --strict --follow-imports silent main.py
 )
 
 quiet "format" formatted

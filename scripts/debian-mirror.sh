@@ -6,6 +6,7 @@
 #        debian-mirror.sh compilers; base with its compilers
 #        debian-mirror.sh desktop; the desktop starter, which is otherwise left out for its size
 . "$(dirname "$0")/lib.sh"
+. "$ROOT/scripts/python.sh"
 starter=$ROOT/internal/templates/starter
 key=$(cat "$starter/starter.go" "$starter/debian/index.go" "$starter"/debian/keys/* | sha256sum | cut -c1-12)
 [[ $* != @(kernels|compilers|desktop) ]] || key+=-$(sha256sum <"$starter/$1.go" | cut -c1-12)
@@ -46,7 +47,7 @@ if ! [ -d "$mirror" ]; then
 		mv "$work/${name}_"*.deb "$work/mirror/$path"
 	done <"$work/packages"
 	[ "$*" != kernels ] || sed -n 's/.*Project: "\([^"]*\)", Version: "\([^"]*\)".*/\1 \2/p' "$starter/kernels.go" | while read -r name version; do
-		/usr/bin/python3 -m pip download --no-deps --only-binary :all: --dest "$work/mirror/simple/$name" "$name==$version" >&2
+		"$PYTHON" -m pip download --no-deps --only-binary :all: --dest "$work/mirror/simple/$name" "$name==$version" >&2
 	done
 	mv -T "$work/mirror" "$mirror"
 fi

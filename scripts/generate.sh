@@ -16,4 +16,4 @@ UPDATE=1 CGO_ENABLED=0 quiet "documents" go test -trimpath -vet=off -count=1 -ru
 	./internal/{fault,platform/config,master,templates/{template,templatecenter},sandboxes/{sandbox,scheduler,cubelet},workspaces/{workspace,workspacehttp}} \
 	./control/controlpb ./cmd/paddock ./test/compat
 # After the OpenAPI documents, which it reads. The site generator's packages include PyYAML.
-PATH=$TOOLS/python/bin:$PATH PYTHONPATH=$TOOLS/docs quiet "Python SDK" "$PYTHON" sdk/python/tools/generate.py
+PATH=$TOOLS/python-checks/bin:$PATH PYTHONPATH=$TOOLS/docs quiet "Python SDK" "$PYTHON" sdk/python/tools/generate.py

@@ -233,7 +233,7 @@ provide_containerd() {
 provide_mitmproxy() {
 	local missing
 	! has "$TOOLS/peers/mitmdump" || return 0
-	provide_pip
+	provide_system_pip
 	update_lists mitmproxy
 	[ "$(apt-cache madison mitmproxy)" ] || { say "this system has no package mitmproxy: bench/egress will leave out that comparison"; return; }
 	mapfile -t missing < <(apt_install --simulate mitmproxy | awk '$1 == "Inst" && $2 != "mitmproxy" { print $2 }')

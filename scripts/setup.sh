@@ -38,16 +38,16 @@ release) exec "$ROOT/scripts/released.sh" ;;
 releases) provide_runtime bundled; exec "$ROOT/scripts/released.sh" all ;;
 mysql) from_conda mysql mysql-server=8.4.2 mysql-client=8.4.2; exit ;;
 builds) quiet "image with build tools" "$ROOT/scripts/tools-image.sh"; exit ;;
-kernels) provide_pip; quiet "kernels for R and Java" "$ROOT/scripts/debian-mirror.sh" kernels; exit ;;
+kernels) provide_python; quiet "kernels for R and Java" "$ROOT/scripts/debian-mirror.sh" kernels; exit ;;
 compilers)
 	provide_node
-	provide_pip
+	provide_python
 	quiet "compilers of the starter templates" "$ROOT/scripts/debian-mirror.sh" compilers
 	quiet "packages with native code" "$ROOT/scripts/native-packages.sh"
 	exit
 	;;
 python) provide_oldest_python; exit ;;
-team) provide_pip; quiet "base image" "$ROOT/scripts/image.sh"; quiet "published project" "$ROOT/scripts/small-project.sh"; exit ;;
+team) provide_python; quiet "base image" "$ROOT/scripts/image.sh"; quiet "published project" "$ROOT/scripts/small-project.sh"; exit ;;
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
 docs) provide_site_generator; exit ;;
@@ -72,7 +72,7 @@ ui)
 real)
 	"$0" run
 	provide_node
-	provide_pip
+	provide_python
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
 	quiet "known agents" "$ROOT/scripts/agents.sh"
@@ -107,7 +107,7 @@ docker-harnesses)
 	;;
 everyday)
 	"$0" run
-	provide_pip
+	provide_system_pip # the test copies it into its image
 	provide_node
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "image with everyday tools" "$ROOT/scripts/everyday-image.sh"
@@ -115,7 +115,7 @@ everyday)
 	;;
 downloads)
 	"$0" run
-	from_conda package-managers python=3.13 pip uv nodejs=$NODE_VERSION rust
+	from_conda package-managers "python=$(python_version)" pip uv nodejs=$NODE_VERSION rust
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh"
 	exit
@@ -233,7 +233,6 @@ fi
 [ "$level" != bench ] || quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh" # for bench/egress
 [ "$level" != bench ] || provide_desktop # for bench/e2b
 [ "$level" != bench ] || harness_environment "$ROOT/test/harnesses/pins/common.txt" --no-compile # Harbor, for bench/e2b
-[ "$level" != bench ] || provide_pip
 [ "$level" != bench ] || quiet "images and packages of the Harbor job" "$ROOT/scripts/job-packages.sh" # for bench/e2b
 [ "$level" != bench ] || "$0" docker-clients # for bench/docker and bench/e2b
 [ "$level" != bench ] || provide_docker_harnesses swe-bench # for bench/docker

@@ -63,7 +63,7 @@ func runCompose(tb cluster.TB, release string, tasks int) (run composeRun) {
 		c.Check(exec.CommandContext(tb.Context(), "bash", "-o", "pipefail", "-c", unpack, "bash", source, composeCommit, dir).Run())
 		source = dir
 	}
-	cmd := exec.CommandContext(tb.Context(), "/usr/bin/python3", "-B", "-c", composeScript, rig.Registry+"/redis:latest", strconv.Itoa(tasks))
+	cmd := exec.CommandContext(tb.Context(), service.Python(tb), "-B", "-c", composeScript, rig.Registry+"/redis:latest", strconv.Itoa(tasks))
 	cmd.Env = append(env, "PYTHONPATH="+filepath.Join(source, "sdk", "python", "src")+":"+service.Tool("sdk-python"))
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 const interpreter = "code-interpreter-v1"
@@ -22,7 +23,7 @@ func (r *rig) buildInterpreter(ctx context.Context) (kind string) {
 	kind, args := "the starter template", []string{"tpl", "starter", interpreter, "--mirror", mirror.URL, "--security-mirror", "none"}
 	if r.unpacked {
 		dir := bench.TempDir(r.Dir)
-		bench.Check(command(ctx, "/usr/bin/python3", "test/starters/unpack.py", packages, dir))
+		bench.Check(command(ctx, service.Python(r.tb), "test/starters/unpack.py", packages, dir))
 		kind, args = "unpacked packages, whose cold start is slower than the starter's", []string{"tpl", "build", dir, "--alias", interpreter, "--memory", "1Gi"}
 	}
 	if out, err := r.CommandContext(ctx, args...).CombinedOutput(); err != nil {

@@ -34,6 +34,7 @@ const (
 type rig struct {
 	options
 	*cluster.Cluster
+	tb            cluster.TB
 	image         string
 	master, proxy string // host:port
 }
@@ -51,7 +52,7 @@ func withRig(ctx context.Context, o options, roles, env []string, do func(*rig))
 	}})
 	c.Unsetenv("PADDOCK_SANDBOX_SUBNET") // the default is larger
 	c.Setenv(env...)
-	r := &rig{options: o, Cluster: c, master: c.Getenv("PADDOCK_MASTER_LISTEN"), proxy: c.Getenv("PADDOCK_PROXY_LISTEN")}
+	r := &rig{options: o, Cluster: c, tb: tb, master: c.Getenv("PADDOCK_MASTER_LISTEN"), proxy: c.Getenv("PADDOCK_PROXY_LISTEN")}
 	images := httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0))))
 	defer images.Close()
 	r.image = strings.TrimPrefix(images.URL, "http://") + "/bench:1"

@@ -8,7 +8,6 @@ import os
 import sys
 import time
 import uuid
-from typing import TypeVar
 
 import paddock_master as master
 import paddock_workspace as workspace
@@ -33,10 +32,8 @@ from paddock_workspace.api.runs import get_api_v1_tenants_tenant_runs_run as get
 from paddock_workspace.api.runs import post_api_v1_tenants_tenant_runs as start_run
 from paddock_workspace.models import Diff, Refusal, Run, StartRunRequest
 
-T = TypeVar("T")
 
-
-def expect(kind: type[T], value: object) -> T:
+def expect[T](kind: type[T], value: object) -> T:
     """Returns value as a kind, or exits. A failed call returns its error's body."""
     if isinstance(value, models.Envelope | models.ExecEvent | Refusal) and value.error:
         sys.exit(f"{value.error.code}: {value.error.message}\n{value.error.remedy}")

@@ -81,7 +81,7 @@ class Daemon:
         done = self.run_cli(*args, stdin=stdin)
         return done.returncode, comparable(done.stdout), comparable(done.stderr)
 
-    def python(self, call: Callable[["Daemon"], object]) -> object:
+    def python(self, call: Callable[[Daemon], object]) -> object:
         """Returns the result of a call, or the status of its exception."""
         try:
             return call(self)

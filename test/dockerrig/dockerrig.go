@@ -102,7 +102,8 @@ func ClientEnv(tb testing.TB) []string {
 	tb.Helper()
 	home := tb.TempDir()
 	unpack(tb, home, "./usr/bin/docker")
-	return []string{"PATH=" + home + "/usr/bin:/usr/bin:/bin", "HOME=" + home, "LANG=C.UTF-8", "DOCKER_HOST=unix://" + home + "/absent"}
+	path := home + "/usr/bin:" + filepath.Dir(service.Python(tb)) + ":/usr/bin:/bin"
+	return []string{"PATH=" + path, "HOME=" + home, "LANG=C.UTF-8", "DOCKER_HOST=unix://" + home + "/absent"}
 }
 
 // unpack extracts the engine's root file system, or only the given members of it.
@@ -166,7 +167,7 @@ func (d *Daemon) Python(args ...string) *exec.Cmd {
 	if _, err := os.Stat(packages); err != nil {
 		d.tb.Fatalf("Docker's Python library is missing: run scripts/setup.sh docker-clients: %v", err)
 	}
-	cmd := d.Command("/usr/bin/python3", append([]string{"-B"}, args...)...)
+	cmd := d.Command(service.Python(d.tb), append([]string{"-B"}, args...)...)
 	cmd.Env = append(cmd.Env, "PYTHONPATH="+packages)
 	return cmd
 }

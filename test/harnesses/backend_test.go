@@ -85,9 +85,9 @@ func (b backend) startDocker(t *testing.T) launcher {
 
 // checkTypes runs the type checker on a backend, with its framework.
 func checkTypes(t *testing.T, venv, module string) {
-	cmd := exec.CommandContext(t.Context(), service.Tool("python", "bin", "mypy"), "--config-file=", "--strict", "--follow-untyped-imports", "--untyped-calls-exclude=yaml",
+	cmd := exec.CommandContext(t.Context(), service.Tool("python-checks", "bin", "mypy"), "--config-file=", "--strict", "--follow-untyped-imports", "--untyped-calls-exclude=yaml",
 		"--cache-dir", t.TempDir(), "--follow-imports=silent", // `make check` covers the other modules, with pinned dependencies.
-		"--python-executable", programOf(venv, "python"), "--python-version", "3.13", "-m", "paddock_sandbox."+module)
+		"--python-executable", programOf(venv, "python"), "-m", "paddock_sandbox."+module)
 	cmd.Dir = service.Tool("..", "sdk", "python", "src")
 	check(t, cmd)
 }

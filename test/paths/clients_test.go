@@ -20,7 +20,7 @@ func (r rig) cli(string) copier {
 
 // sdk starts one Python process for all copies of a test.
 func (r rig) sdk(id string) copier {
-	cmd := exec.CommandContext(r.t.Context(), "/usr/bin/python3", "testdata/copy_server.py", id)
+	cmd := exec.CommandContext(r.t.Context(), service.Python(r.t), "testdata/copy_server.py", id)
 	cmd.Env = slices.Concat(r.Env, []string{"PYTHONPATH=../../sdk/python/src:" + service.Tool("sdk-python"), "PYTHONDONTWRITEBYTECODE=1"})
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()

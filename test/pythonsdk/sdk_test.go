@@ -34,7 +34,7 @@ func TestTLS(t *testing.T) {
 
 func fromSource(t *testing.T, c *cluster.Cluster, marks string) {
 	t.Helper()
-	pytest(t, "/usr/bin/python3", append(environment(t, c), "PYTHONPATH=src:"+service.Tool("sdk-python")), marks)
+	pytest(t, service.Python(t), append(environment(t, c), "PYTHONPATH=src:"+service.Tool("sdk-python")), marks)
 }
 
 // TestInstalledSDK runs all tests, including the long ones, on the oldest supported Python and the package from a wheel.

@@ -13,7 +13,7 @@ import (
 // unpacked. TestStarters makes the same calls against the starter itself.
 func TestCodeInterpreterFromPython(t *testing.T) {
 	dir := t.TempDir()
-	unpack := exec.CommandContext(t.Context(), "/usr/bin/python3", "unpack.py", service.Downloaded(t, "debian-mirror.sh"), dir)
+	unpack := exec.CommandContext(t.Context(), service.Python(t), "unpack.py", service.Downloaded(t, "debian-mirror.sh"), dir)
 	if out, err := unpack.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

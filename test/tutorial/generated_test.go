@@ -20,7 +20,7 @@ func TestGeneratedPythonClient(t *testing.T) {
 	run := func(key, program string, args ...string) cluster.Result {
 		cmd := exec.CommandContext(t.Context(), program, args...)
 		cmd.Dir, cmd.Env = dir, []string{
-			"PATH=/usr/bin:/bin", "PYTHONPATH=" + service.Tool("openapi-python"),
+			"PATH=" + filepath.Dir(service.Python(t)) + ":/usr/bin:/bin", "PYTHONPATH=" + service.Tool("openapi-python"),
 			"E2B_API_KEY=" + key, "PADDOCK_ADDRESS=http://" + c.Getenv("PADDOCK_MASTER_LISTEN"),
 		}
 		return c.Exec(cmd)
@@ -40,7 +40,7 @@ func TestGeneratedPythonClient(t *testing.T) {
 	// A copy does not import packages that were generated in the checkout.
 	c.Check(os.WriteFile(filepath.Join(dir, "main.py"), []byte(read(t, "examples/openapi/main.py")), 0o600))
 	example := func(key string) cluster.Result {
-		return run(key, "/usr/bin/python3", "main.py", c.Git.URL(cluster.Repo), "write footer.html Example Inc.")
+		return run(key, service.Python(t), "main.py", c.Git.URL(cluster.Repo), "write footer.html Example Inc.")
 	}
 	got := example(c.APIKey)
 	if got.Code != 0 || !strings.HasPrefix(got.Stdout, "Sandbox 1: 21\nSandbox 2: 42\nAfter the rollback: The answer is 42\n") ||

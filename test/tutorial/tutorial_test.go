@@ -26,7 +26,8 @@ func TestExamples(t *testing.T) {
 		paddock := c.Command()
 		cmd := exec.CommandContext(t.Context(), "bash", "-e", "-o", "pipefail", "-c", script)
 		cmd.Dir, cmd.Env = repository, append(paddock.Env, "HOME="+home, "PYTHONPATH="+service.Tool("e2b-python"),
-			"PATH="+filepath.Dir(paddock.Path)+":"+service.Tool("node", "bin")+":/usr/bin:/bin", "SDK="+service.Tool("e2b", "node_modules", "e2b-next"))
+			"PATH="+filepath.Dir(paddock.Path)+":"+service.Tool("node", "bin")+":"+filepath.Dir(service.Python(t))+":/usr/bin:/bin",
+			"SDK="+service.Tool("e2b", "node_modules", "e2b-next"))
 		got := c.Exec(cmd)
 		for _, line := range want {
 			if got.Code != 0 || !strings.Contains("\n"+got.Stdout, "\n"+line+"\n") {

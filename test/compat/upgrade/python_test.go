@@ -30,7 +30,7 @@ func addPythonProgram(in *installation) func() {
 
 	runHalf := func(half string) {
 		in.t.Helper()
-		cmd := exec.CommandContext(in.t.Context(), "/usr/bin/python3", "testdata/program.py", half, dir)
+		cmd := exec.CommandContext(in.t.Context(), service.Python(in.t), "testdata/program.py", half, dir)
 		cmd.Env = slices.Concat(in.Env, []string{"PYTHONPATH=" + sdk + ":" + service.Tool("sdk-python"), "PYTHONDONTWRITEBYTECODE=1"})
 		in.want("the program's output", run(cmd), "finished with the SDK in "+sdk)
 	}

@@ -74,7 +74,7 @@ func (e *engine) checkFromOutside(container string) {
 	browser.Login("token", token)
 
 	variables := strings.Fields(e.sh(e.loggedCommand(container, "SDK variables") + "; env | grep ^E2B_"))
-	if got := outside(t, "/usr/bin/python3 "+repository+"/examples/python/main.py", append(variables, "PYTHONPATH="+service.Tool("e2b-python"))...); got != "The answer is 42" {
+	if got := outside(t, service.Python(t)+" "+repository+"/examples/python/main.py", append(variables, "PYTHONPATH="+service.Tool("e2b-python"))...); got != "The answer is 42" {
 		t.Errorf("the SDK's example printed %q", got)
 	}
 

@@ -115,7 +115,7 @@ func Node(tb testing.TB, vars map[string]string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// Python returns a command that runs the system's Python with the pinned SDKs and only the given
+// Python returns a command that runs the project's Python with the pinned SDKs and only the given
 // variables.
 func Python(tb testing.TB, vars map[string]string, args ...string) *exec.Cmd {
 	tb.Helper()
@@ -133,7 +133,7 @@ func python(tb testing.TB, packages string, vars map[string]string, args []strin
 	if _, err := os.Stat(packages); err != nil {
 		tb.Fatalf("the Python SDK is missing: run make setup: %v", err)
 	}
-	cmd := exec.CommandContext(tb.Context(), "/usr/bin/python3", args...)
+	cmd := exec.CommandContext(tb.Context(), service.Python(tb), args...)
 	cmd.Env = []string{"HOME=" + tb.TempDir(), "PYTHONPATH=" + packages, "PYTHONDONTWRITEBYTECODE=1"}
 	for name, value := range vars {
 		cmd.Env = append(cmd.Env, name+"="+value)
