@@ -29,6 +29,8 @@ release() {
 		elif is_current_gvisor "$tree"; then
 			cp "$ROOT/bin/runsc" "$tree/bin/"
 		else
+			# With the same modules and the same Go, most of gVisor's packages come from the build cache.
+			! cmp -s "$tree/tools/runsc/go.sum" "$ROOT/tools/runsc/go.sum" || cp "$ROOT/tools/runsc/go.mod" "$tree/tools/runsc/"
 			old_go quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
 		fi
 		mv -f "$tree/bin/$program" "$out/$program.new" # a move between file systems is not atomic
