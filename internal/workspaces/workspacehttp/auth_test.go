@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
+	"encoding/json/v2"
 	"encoding/pem"
 	"errors"
 	"maps"
@@ -19,7 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"encoding/json/v2"
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/paddock-dev/paddock/internal/fault"

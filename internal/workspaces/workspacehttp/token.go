@@ -2,10 +2,10 @@ package workspacehttp
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"errors"
 	"time"
 
-	"encoding/json/v2"
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 

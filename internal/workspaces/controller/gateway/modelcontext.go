@@ -1,10 +1,9 @@
 package gateway
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"time"
-
-	"encoding/json/jsontext"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"

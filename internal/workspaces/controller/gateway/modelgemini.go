@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"encoding/json/jsontext"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/internal/fault"
