@@ -145,7 +145,7 @@ func (r Ref) Pack(from io.ReaderAt, offset int64, use func(packed []byte) error)
 	if checksum(data) != r.CRC {
 		return ErrMismatch
 	}
-	if packed := s2.Encode(out, data); len(packed) < len(data)*15/16 {
+	if packed := s2.Encode(out, data); len(packed) < len(data)*15/16 { //nolint:staticcheck // S2 is the stored format, which earlier releases must be able to read.
 		data = packed
 	}
 	return use(data)
