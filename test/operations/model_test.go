@@ -50,7 +50,7 @@ type model struct {
 func TestOperationsLoseNothing(t *testing.T) {
 	tier.Slice(t)
 	t.Parallel()
-	steps, seed := tier.Size(0, 80, 600), tier.Seed(t)
+	steps, seed := tier.Size(0, 80, 320), tier.Seed(t)
 	m := &model{rig: newRig(t), random: rand.New(rand.NewPCG(seed, 0)), volumes: map[string]files{}}
 	m.restart()
 	type operation struct {

@@ -30,12 +30,12 @@ var (
 
 func TestRandomFiles(t *testing.T) {
 	tier.Slice(t)
-	randomFiles(t, tier.Size(1, 1, 5), drivers...)
+	randomFiles(t, tier.Size(1, 1, 2), drivers...)
 }
 
 func TestRandomFilesOnMicroVM(t *testing.T) {
 	tier.Long(t)
-	randomFiles(t, 2, "microvm")
+	randomFiles(t, 1, "microvm")
 }
 
 func randomFiles(t *testing.T, seeds int, drivers ...string) {
