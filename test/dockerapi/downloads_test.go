@@ -77,8 +77,9 @@ func TestDownloads(t *testing.T) {
 	w.Must("volume", "create", "frozen", "--size", "32Mi")
 
 	// Containers of one image record side by side, and one is never removed by the harness.
+	// A body may arrive in pieces, so echo writes each as one line.
 	w.harness(t, "--record frozen --live "+model+" --pull "+w.image, `
-		{ get a & get b & fetch c & wait; } | sort
+		{ echo "$(get a)" & echo "$(get b)" & echo "$(fetch c)" & wait; } | sort
 		docker run --name left "$IMAGE" wget -qO- "http://$MIRROR/d" "http://`+model+`/live"
 		docker run --rm --network none "$IMAGE" true`,
 	).want(t, "first/a\nfirst/b\nfirst/c\nfirst/d\nfirst/live\n")
