@@ -9,13 +9,13 @@ import (
 
 // standIns makes the Dockerfile's base images, because the tests reach no registry:
 //   - debian:13-slim is a minimal Debian 13.
-//   - node:26-trixie-slim is the starter base, which is Debian 13, with conda-forge's Node and npm in /usr/local.
+//   - node:26-trixie-slim is the starter base, which is Debian 13, with conda-forge's Node and npm in /opt/node.
 //   - golang:1.27 has only this machine's Go.
 const standIns = `stand_in() {
 	docker import - imported >/dev/null
 	docker build --quiet --tag "$1" - <<-EOF
 		FROM imported
-		ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin GOPROXY=off npm_config_offline=true
+		ENV PATH=/opt/node/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin GOPROXY=off npm_config_offline=true
 		RUN rm -f /etc/apt/sources.list.d/* && echo 'deb http://outside.example/runtime trixie main' >/etc/apt/sources.list
 		RUN echo 'Acquire::Languages "none";' >/etc/apt/apt.conf.d/languages
 	EOF
@@ -46,7 +46,7 @@ func TestComposeFromAClone(t *testing.T) {
 		cd "$ROOT/root" && cp "$DOWNLOADS/debian.tar" . && mkdir oci && tar -xf dist/*.tar -C oci
 		tar -xf "oci/$(jq -r '.[0].Layers[1]' oci/manifest.json)" -C oci
 		gzip -dc "$(ls -S oci/usr/share/paddock/base/blobs/sha256/* | head -n 1)" >node.tar
-		tar -rf node.tar --transform 's,^\.,usr/local,S' -C "$NODE" ./bin ./lib
+		tar -rf node.tar --transform 's,^\.,opt/node,S' -C "$NODE/" .
 		rm -r oci dist`, "ROOT="+root, "DOWNLOADS="+downloads, "NODE="+service.Tool("image-node"))
 	e := startEngine(t, root)
 	mux := http.NewServeMux()
