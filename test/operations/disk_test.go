@@ -27,7 +27,10 @@ func TestTemplatesAndSnapshotsLeaveRoomForSandboxes(t *testing.T) {
 	sum := r.sh(quiet, "head -c 60000000 /dev/urandom >/root/f; md5sum /root/f")
 	r.Must("sandbox", "pause", "--memory=false", quiet, busy)
 	r.start("keep")
-	r.Must("sandbox", "resume", quiet, busy)
+	// A host keeps the room to resume any one paused sandbox. A second one must also leave the room to pause the first.
+	r.Must("sandbox", "resume", busy)
+	r.Must("sandbox", "pause", "--memory=false", busy)
+	r.Must("sandbox", "resume", quiet)
 	r.mentions(r.sh(quiet, "md5sum /root/f"), sum)
 }
 
