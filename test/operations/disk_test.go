@@ -27,7 +27,7 @@ func TestTemplatesAndSnapshotsLeaveRoomForSandboxes(t *testing.T) {
 	sum := r.sh(quiet, "head -c 60000000 /dev/urandom >/root/f; md5sum /root/f")
 	r.Must("sandbox", "pause", "--memory=false", quiet, busy)
 	r.start("keep")
-	// A host keeps the room to resume any one paused sandbox. A second one must also leave the room to pause the first.
+	// A full host has room to resume any one of its paused sandboxes, but not always two, so these take turns.
 	r.Must("sandbox", "resume", busy)
 	r.Must("sandbox", "pause", "--memory=false", busy)
 	r.Must("sandbox", "resume", quiet)
