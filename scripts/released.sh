@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Builds releases from git history, once, for the upgrade tests in test/compat/upgrade.
 # The microVM kernel and QEMU are not pinned, so the tests give every release the current ones.
-# usage: released.sh [all]; without "all", only the newest release
+#   released.sh        builds the newest release
+#   released.sh bench  adds the paddock program of 0.4.0, from which bench/scale upgrades
+#   released.sh all    builds every release
 . "$(dirname "$0")/lib.sh"
-[ "${1:-all}" = all ] || die "usage: released.sh [all]"
+[[ $* =~ ^(bench|all)?$ ]] || die "usage: released.sh [bench|all]"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -40,9 +42,13 @@ release() {
 
 # With the Go and the flags of `make build`, the packages that have not changed come from the build cache.
 release 0.5.0 a419365f6ee6df9718dcc946e76f41f402dd60bd "$TOOLS/released-a419365f" paddock paddock-guest paddock-vminit runsc
-if [ "${1:-}" = all ]; then
-	# These get Go 1.26, as they did when they were released. That also tests data that an older standard library wrote.
-	old_go release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" paddock paddock-guest paddock-vminit runsc
+
+# The others get Go 1.26, as they did when they were released. That also tests data that an older standard library wrote.
+release_0_4() { old_go release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" "$@"; }
+if [ "$*" = bench ]; then
+	release_0_4 paddock
+elif [ "$*" = all ]; then
+	release_0_4 paddock paddock-guest paddock-vminit runsc
 	old_go release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
 	old_go release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc
 	old_go release 0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released" paddock paddock-guest runsc

@@ -58,7 +58,7 @@ func main() {
 	shrink := flag.Int("shrink", 1, "divide both sizes by this, up to 3")
 	smoke := flag.Bool("smoke", false, "use tiny sizes and short waits, which only show that the benchmark works")
 	flag.StringVar(&o.paddock, "paddock", "bin/paddock", "the program to measure")
-	flag.StringVar(&o.released, "released", ".tools/released-42bf08af/paddock", "the program of release 0.4.0, which scripts/released.sh builds with the argument all")
+	flag.StringVar(&o.released, "released", ".tools/released-42bf08af/paddock", "the program of release 0.4.0, which scripts/released.sh builds with the argument bench")
 	flag.Parse()
 	log.SetFlags(log.Ltime)
 	bench.Main("bench/scale", func(ctx context.Context) error {
