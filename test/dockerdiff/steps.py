@@ -129,8 +129,9 @@ class Steps:
             f"echo {self.rng.randrange(1000)} >>/work/a",
             "mkdir -p /work/dir && echo b >/work/dir/b && chmod 640 /work/dir/b",
             "ln -sfn dir /work/link",
-            "rm -rf /work/a /work/dir",
-            "find /work -mindepth 1 | sort | while read -r f; do stat -c '%N %F %a %u %g' \"$f\"; done",
+            # File systems list a directory in different orders, so these two sort their errors as well as their output.
+            "rm -rf /work/a /work/dir 2>&1 | sort",
+            "find /work -mindepth 1 -exec stat -c '%N %F %a %u %g' {} + 2>&1 | sort",
             "cat /work/a /work/runs /work/dir/b",
             "for fd in 1 2; do test -t $fd; echo $?; done",
             "echo to a path >/dev/null; cat /absent",
