@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/signal"
 	"strings"
 	"syscall"
@@ -140,10 +141,12 @@ func (u *up) testShortLivedCopies(t *testing.T) {
 }
 
 func TestASignalDuringTheCreateRevokesIt(t *testing.T) {
+	// Under nohup, the client would inherit that SIGHUP is ignored. It does not while this process has a handler.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
-		if sig != syscall.SIGHUP || !signal.Ignored(sig) { // the client would inherit that
-			signalDuringTheCreate(t, sig)
-		}
+		signalDuringTheCreate(t, sig)
 	}
 }
 
