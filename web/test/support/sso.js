@@ -101,9 +101,11 @@ export class Masters {
   #balancer = createServer((incoming, response) => {
     const { method, headers, url: path } = incoming;
     const port = this.#ports[/\/sso(\/start)?$/.test(path) ? 0 : 1];
-    const outgoing = request({ host: '127.0.0.1', port, method, path, headers, agent: false }, (reply) =>
-      pipeline(reply, response.writeHead(reply.statusCode, reply.headers), () => {}),
-    );
+    const outgoing = request({ host: '127.0.0.1', port, method, path, headers, agent: false }, (reply) => {
+      // The browser may have left before the master replies, and pipeline throws if its destination is closed.
+      if (response.destroyed) reply.destroy();
+      else pipeline(reply, response.writeHead(reply.statusCode, reply.headers), () => {});
+    });
     incoming.pipe(outgoing).on('error', () => (response.headersSent ? response.destroy() : response.writeHead(502).end()));
   });
 
