@@ -28,6 +28,7 @@ type options struct {
 	rounds      int
 	growthFrom  int
 	work        string
+	project     string
 	levels      []int // of concurrency
 	warmCreates int
 	unpacked    bool
@@ -115,7 +116,8 @@ func run(ctx context.Context) error {
 	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
 	flag.StringVar(&o.bin, "bin", cmp.Or(os.Getenv("PADDOCK_BIN"), "bin"), "directory of the paddock, paddock-guest and runsc to measure; also PADDOCK_BIN")
 	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work, project, projects, saves, scattered: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
-	flag.StringVar(&o.work, "work", "", "work, twocpus, drivers, clonework: kinds of work; projects: node or python; with commas (default all)")
+	flag.StringVar(&o.work, "work", "", "work, twocpus, drivers, clonework: kinds of work, with commas (default all)")
+	flag.StringVar(&o.project, "project", "", "projects: node or python (default both)")
 	flag.IntVar(&o.growthFrom, "growth-from", 10, "growth: the smaller count of sandboxes; the larger is ten times that")
 	flag.StringVar(&o.released, "released", ".tools/released-a419365f", "released, paired, twocpus, wakeup, burstcpu, smallfiles: directory of the last release's programs, which scripts/released.sh builds")
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; many families need runsc")

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -40,9 +39,9 @@ func (p project) steps() []job {
 
 // measureProjects works on each project in turn under runc, in a sandbox and under stock runsc, all with the same limits.
 func measureProjects(ctx context.Context, r *rig) {
-	chosen := slices.DeleteFunc(slices.Clone(projects), func(p project) bool { return r.work != "" && !slices.Contains(strings.Split(r.work, ","), p.name) })
+	chosen := slices.DeleteFunc(slices.Clone(projects), func(p project) bool { return r.project != "" && p.name != r.project })
 	if len(chosen) == 0 {
-		bench.Check(fmt.Errorf("-work: no project is called %q", r.work))
+		bench.Check(fmt.Errorf("-project: no project is called %q", r.project))
 	}
 	root := filepath.Join(r.Dir, "root")
 	unpack(ctx, r.starterFiles(ctx), root)

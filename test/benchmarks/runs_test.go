@@ -33,7 +33,7 @@ var sandboxRuns = []run{
 	{"sandbox", "first", "-n 1", "sandbox.first_command_vs_exec"},
 	{"sandbox", "containerd", "-n 1", "sandbox.first_command_vs_containerd.cold sandbox.first_command_vs_containerd.warm"},
 	{"sandbox", "work", "-n 1 -work python", "sandbox.work_vs_native.python"},
-	{"sandbox", "projects", "-n 1 -work python", "sandbox.project_vs_runc sandbox.project_peer_vs_runc sandbox.project_vs_stock"},
+	{"sandbox", "projects", "-n 1 -project python", "sandbox.project_vs_runc sandbox.project_peer_vs_runc sandbox.project_vs_stock"},
 	{"sandbox", "twocpus", "-n 1 -work python", "sandbox.work_two_cpus_vs_release.python"},
 	{"sandbox", "drivers", "-n 1 -work python -drivers oci", "sandbox.driver_vs_native.oci.python"},
 	{"sandbox", "fork", "-n 1 -fork-size 2", "sandbox.clone_vs_cold sandbox.clone_vs_cold_sustained"},
