@@ -156,7 +156,6 @@ func TestALostSnapshotThatTurnsUpOutlivesItsRow(t *testing.T) {
 	must(t, err)
 }
 
-// rewindHost gives a host the counter of an early backup.
 // Only a heartbeat shows that the database is older than a host. If the recovery ended before that heartbeat, deletions
 // would be suspended again a moment later.
 func TestRecoveryWaitsForTheHeartbeatsOfHostsThatRespond(t *testing.T) {
@@ -195,6 +194,7 @@ func TestRecoveryNamesAHostThatSendsNoHeartbeat(t *testing.T) {
 	}
 }
 
+// rewindHost gives a host the counter of an early backup.
 func (r *rig) rewindHost(id host.ID) {
 	r.update(func(ctx context.Context, tx *store.Tx) error {
 		return tx.ExecAll(ctx, 1, `UPDATE installation_location SET counter = 1 WHERE name = ?`, []byte(installdb.Host(id)))
