@@ -22,7 +22,7 @@ func TestInspectBackend(t *testing.T) {
 		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, rig.Registry, service.OutsideAddress))
 		// The Dockerfile, the image, the project with services, and the latter's base.
 		if built := b.countTemplates(t) - before; built != 4 {
-			t.Errorf("%d templates were built, want 4", built)
+			t.Errorf("%d templates were built, want 4. These exist:\n%s", built, b.For(t).Must("tpl", "list"))
 		}
 	})
 	t.Run("untrusted", func(t *testing.T) {
