@@ -82,7 +82,7 @@ type JobReport struct {
 	Probe        *client.Probe `json:"probe,omitempty"`         // the probe of HEALTHCHECK
 }
 
-// CenterStopped begins the error message of a build that a shutdown canceled.
+// CenterStopped begins the error message of a build that a shutdown canceled. The Python SDK looks for these words.
 const CenterStopped = "the template center stopped"
 
 // LogEntry is a line of a build log.

@@ -121,13 +121,22 @@ async def _provide(name: Name, make: Make, rebuild: bool) -> str:
                 failure = error
             finally:
                 _building.discard(name.prefix)
-            restarts += failure.code == "credentials_needed"  # a restart of the server has lost them
+            restarts += _ended_by_restart(failure)
             if failure.code in _NO_ROOM and (not alone or _busy() or _finished() != before):
                 progress.current().wait_for(f"other trials or builds to end, because the build of {name.alias()} lacked room: {failure}")
                 while _busy() and _finished() == before:  # noqa: ASYNC110
                     await asyncio.sleep(random.uniform(0.5, 2))
-            elif failure.code != "credentials_needed" or restarts > 3:
+            elif not _ended_by_restart(failure) or restarts > 3:
                 raise failure
+            else:
+                progress.current().note(f"Building {name.alias()} again, because the server has lost the build: {failure}")
+
+
+def _ended_by_restart(failure: PaddockError) -> bool:
+    """The server cannot continue a build with a registry's login after a restart, because it never stores the login."""
+    if failure.code == "build_cancelled":  # A user's cancellation has this code too.
+        return "the template center stopped" in failure.message
+    return failure.code in ("credentials_lost", "build_stalled")
 
 
 def _busy() -> bool:
