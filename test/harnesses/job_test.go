@@ -115,9 +115,12 @@ func (r trial) expect(t *testing.T, name string, want float64) {
 	}
 }
 
-// countTemplates leaves out the cached steps of builds.
+// countTemplates leaves out the cached steps of builds, and failed builds. A build fails if the trials have reserved
+// nearly all of the disk, and the backend then repeats it.
 func (s server) countTemplates(t *testing.T) int {
 	all, err := s.Master.ListTemplates(t.Context(), client.TemplateQuery{})
 	s.For(t).Check(err)
-	return len(slices.DeleteFunc(all, func(t client.Template) bool { return strings.HasPrefix(t.ImageInfo, "build://sandbox") }))
+	return len(slices.DeleteFunc(all, func(t client.Template) bool {
+		return t.Status == client.StatusFailed || strings.HasPrefix(t.ImageInfo, "build://sandbox")
+	}))
 }
