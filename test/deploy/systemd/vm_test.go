@@ -93,6 +93,7 @@ func boot(t *testing.T) *vm {
 	}
 	outside(t, `cd "$1" && mke2fs -q -t ext4 -d root disk 20G && mv root/boot . && rm -r root
 		ip tuntap add tap0 mode tap && ip address add `+outerIP+`/24 dev tap0 && ip link set tap0 up`, dir)
+	t.Cleanup(func() { outside(t, "ip link delete tap0") }) // The next test of this process creates it again.
 	m.serve(t)
 
 	console := filepath.Join(dir, "console")
