@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from support import IMAGE
 
-from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeoutError, UnavailableError
+from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeoutError, PaddockError, UnavailableError
 from paddock_sandbox._evals import once as once_module
 from paddock_sandbox._evals import single, templates
 from paddock_sandbox._evals.container import Exec, NotStartedError
@@ -100,6 +100,28 @@ async def test_builds_without_room_take_turns(fits_alone: bool, code: str) -> No
 
     results = await asyncio.gather(*map(provide, range(3)), return_exceptions=True)
     assert [type(result) for result in results] == [str if fits_alone else BuildError] * 3
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(
+    ("failure", "attempts"),
+    [
+        (BuildError("peer_unavailable", "job job-1 failed: template center at http://127.0.0.1:8090: peer_unavailable"), 2),
+        (UnavailableError("peer_unavailable", "the server at http://127.0.0.1:8080 answered with status 404, and not as a Paddock master"), 1),
+        (BuildError("build_stalled", "job job-1 failed: the builder was lost in phase PULLING, and the job cannot be restarted"), 1),
+    ],
+)
+async def test_a_build_waits_only_for_a_template_center_that_is_down(failure: PaddockError, attempts: int) -> None:
+    made = 0
+
+    async def make(client: AsyncClient) -> str:
+        nonlocal made
+        made += 1
+        raise failure if made == 1 else BuildError("build_step_failed", "a step has failed")
+
+    with pytest.raises(PaddockError):
+        await once(Name("eval-test-outage"), make)
+    assert made == attempts
 
 
 @pytest.mark.anyio

@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 
 from .._client import AsyncClient
 from .._errors import NotFoundError, PaddockError
-from .._tasks import background
+from .._tasks import Backoff, background
 from . import progress
 from .lease import Lease, connect
 
@@ -106,7 +106,7 @@ async def once(name: Name, make: Make, rebuild: bool = False, source: object = N
 
 async def _provide(name: Name, make: Make, rebuild: bool) -> str:
     """A build does not wait long for room. One that competed with this process's other work is repeated when some of that has ended."""
-    restarts = 0
+    restarts, outage = 0, Backoff()
     async with connect() as client:
         if (not rebuild or name.prefix in _built) and (found := await find_shared(client, name)):
             return found
@@ -121,22 +121,19 @@ async def _provide(name: Name, make: Make, rebuild: bool) -> str:
                 failure = error
             finally:
                 _building.discard(name.prefix)
-            restarts += _ended_by_restart(failure)
+            restarts += failure.code == "credentials_lost"
             if failure.code in _NO_ROOM and (not alone or _busy() or _finished() != before):
                 progress.current().wait_for(f"other trials or builds to end, because the build of {name.alias()} lacked room: {failure}")
                 while _busy() and _finished() == before:  # noqa: ASYNC110
                     await asyncio.sleep(random.uniform(0.5, 2))
-            elif not _ended_by_restart(failure) or restarts > 3:
-                raise failure
+            elif failure.code == "peer_unavailable" and "template center at " in failure.message:  # A wrong address has this code too.
+                progress.current().wait_for(f"the template center, which does not answer: {failure}")
+                if not await outage.wait(client._http.retry_time):
+                    raise failure
+            elif failure.code == "credentials_lost" and restarts <= 3:
+                progress.current().note(f"Building {name.alias()} again, because a restart of the server has ended the build: {failure}")
             else:
-                progress.current().note(f"Building {name.alias()} again, because the server has lost the build: {failure}")
-
-
-def _ended_by_restart(failure: PaddockError) -> bool:
-    """The server cannot continue a build with a registry's login after a restart, because it never stores the login."""
-    if failure.code == "build_cancelled":  # A user's cancellation has this code too.
-        return "the template center stopped" in failure.message
-    return failure.code in ("credentials_lost", "build_stalled")
+                raise failure
 
 
 def _busy() -> bool:

@@ -27,8 +27,6 @@ class WatchedTransport(Transport):
 
     def patience(self, failure: Interrupted | PaddockError, repeat: Repeat, host_outage: bool = False) -> float:
         patience = super().patience(failure, repeat, host_outage)
-        if isinstance(failure, PaddockError) and failure.code == "peer_unavailable" and repeat is Repeat.ALWAYS:
-            patience = self.retry_time  # The template center, which takes the files of a build, may be restarting.
         if patience:
             if self.in_outage:
                 self.lost += time.monotonic() - self._failed_at

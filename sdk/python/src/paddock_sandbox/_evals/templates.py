@@ -23,7 +23,7 @@ from .tree import Tree
 _IGNORED = re.compile(r"^[ \t]*(?:VOLUME|STOPSIGNAL)[ \t].*", re.IGNORECASE | re.MULTILINE)
 
 
-async def complete(build: AsyncBuild) -> str:
+async def complete(build: AsyncBuild, has_login: bool = False) -> str:
     """Waits for a build, and copies its log to the trial's."""
     report, name = progress.current(), f"the build {build.info.job_id} of the template {build.info.template_id}"
     report.wait_for(name)
@@ -36,7 +36,14 @@ async def complete(build: AsyncBuild) -> str:
             report.wait_for(f"a free builder: {name} is number {build.info.queue_position} in the queue")
         else:
             report.wait_for(f"{name}{step}, whose last line was: {line.strip()}", quietly=True)
-    return await build.wait()
+    try:
+        return await build.wait()
+    except BuildError as error:
+        # The server repeats other builds by itself after a restart, but it has not stored a registry's login.
+        stopped = error.code == "build_cancelled" and "the template center stopped" in error.message
+        if has_login and (stopped or error.code == "build_stalled"):
+            raise BuildError("credentials_lost", error.message, error.remedy) from error
+        raise
 
 
 async def join_running_build(client: AsyncClient, name: Name) -> str | None:
@@ -83,7 +90,7 @@ async def of_image(image: str, rebuild: bool = False, task: str = "") -> str:
         if not rebuild and (joined := await join_running_build(client, name)):
             return joined
         login = next(iter((await asyncio.to_thread(logins.find, [image])).values()), None)
-        return await complete(await client.build(image=image, alias=name.alias(rebuild), registry_auth=login))
+        return await complete(await client.build(image=image, alias=name.alias(rebuild), registry_auth=login), has_login=bool(login))
 
     name = Name.of("image", task, image)
     return await once(name, convert, rebuild)
@@ -109,7 +116,7 @@ async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: 
         spec = _wire.encode({"target": target, "args": args, "memory": memory, "disk": disk, "registry": registry}) | context
         body: Json = {"requestID": _wire.request_id(), "alias": name.alias(rebuild), "distribution": "auto", "build": spec}
         started = await client._http.post("/cube/template/build", body | _wire.registry_login(login), Repeat.ALWAYS)
-        return await complete(AsyncBuild(client._http, started))
+        return await complete(AsyncBuild(client._http, started), has_login=bool(login))
 
     names = await asyncio.to_thread(lambda: tree.among(_context.select(tree.root, _context.read_rules(tree.root, tree.root / source.file))))
     digest = await asyncio.to_thread(tree.digest, names, source.file)
