@@ -84,7 +84,7 @@ func files(t *testing.T, c *cluster.Cluster) {
 	c.For(t).Must("volume", "create", "files", "--size", "2Gi")
 	s := create(t, c, "tools", "--memory", "64Mi", "--shm-size", "1Gi", "--volume", "files:/data")
 	large := filepath.Join(t.TempDir(), "large")
-	s.Check(os.WriteFile(large, make([]byte, 80<<20), 0o600))
+	s.Check(os.WriteFile(large, []byte(strings.Repeat("x", 80<<20)), 0o600)) // Zeros would become holes, which take no memory.
 	if r := s.Try("sandbox", "cp", large, s.id+":/dev/shm/large"); !strings.Contains(r.Stderr, "in the sandbox's memory") {
 		t.Errorf("an upload that fills the memory: %+v", r)
 	}
