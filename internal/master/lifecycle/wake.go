@@ -98,6 +98,7 @@ func (r *resumer) queue(ctx context.Context) error {
 	case r.unqueued && r.delays.Wait(ctx) != nil:
 		return r.failure
 	}
+	hadTime := time.Now().Before(r.deadline)
 	room, err := r.svc.awaitRoom(ctx, r.row, r.call, r.deadline, r.room)
 	if err != nil && !errors.Is(err, errWakeOutdated) {
 		return err
@@ -105,7 +106,9 @@ func (r *resumer) queue(ctx context.Context) error {
 	r.Known = false // During the wait, its copy may have become current, or its host may have gone.
 	r.room = room
 	r.HasRoom = err == nil
-	r.unqueued = err == nil && room == nil
+	// A wait that ends before the queue has looked at it gets no room either, although a longer one could have helped.
+	ranOut := hadTime && !time.Now().Before(r.deadline)
+	r.unqueued = err == nil && room == nil && !ranOut
 	r.Moves = 0
 	r.NoTarget = false
 	r.meet(sandbox.NoObstacle, nil)
