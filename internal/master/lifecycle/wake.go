@@ -106,7 +106,8 @@ func (r *resumer) queue(ctx context.Context) error {
 	r.Known = false // During the wait, its copy may have become current, or its host may have gone.
 	r.room = room
 	r.HasRoom = err == nil
-	// A wait that ends before the queue has looked at it gets no room either, although a longer one could have helped.
+	// awaitRoom returns neither room nor an error in two cases: waiting cannot help, or the deadline passed before the
+	// queue tried this call. The second case must end with wait_expired.
 	ranOut := hadTime && !time.Now().Before(r.deadline)
 	r.unqueued = err == nil && room == nil && !ranOut
 	r.Moves = 0

@@ -39,7 +39,7 @@ async def complete(build: AsyncBuild, has_login: bool = False) -> str:
     try:
         return await build.wait()
     except BuildError as error:
-        # The server repeats other builds by itself after a restart, but it has not stored a registry's login.
+        # The server never stores a registry's login, so it cannot repeat such a build after a restart. `once` repeats it if it gets this code.
         stopped = error.code == "build_cancelled" and "the template center stopped" in error.message
         if has_login and (stopped or error.code == "build_stalled"):
             raise BuildError("credentials_lost", error.message, error.remedy) from error
