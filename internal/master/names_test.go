@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -329,6 +330,27 @@ func TestReuseResumes(t *testing.T) {
 			must(t, u.DeleteSandbox(ctx, got))
 		}
 	})
+}
+
+// The earlier attempts of a request can use up its wait, so that the queue has no time to look at it.
+func TestAWaitThatIsOverOnArrivalExpires(t *testing.T) {
+	t.Parallel()
+	r, _ := sharedRig(t, sqlite(t))
+	u := r.tenantUser("team", client.TenantQuota{CPUMillis: 1000})
+	late := client.New(r.front.URL, u.key, client.WithRequestHook(func(q *http.Request) {
+		q.Header.Set("X-Paddock-Elapsed-Ms", "5000")
+	}))
+	id := u.sandbox(namedCreate("dev"))
+	must(t, r.pause(id))
+	blocker := u.sandbox(namedCreate("blocker"))
+	for range 20 { // The queue sometimes looks at a request before the timer fires.
+		refused(t, errOf(late.CreateSandbox(t.Context(), getOrCreate("dev", 1))), fault.WaitExpired)
+		refused(t, errOf(late.CreateSandbox(t.Context(), getOrCreate("new", 1))), fault.WaitExpired)
+	}
+	must(t, u.DeleteSandbox(t.Context(), blocker))
+	if got, err := late.CreateSandbox(t.Context(), getOrCreate("dev", 1)); err != nil || got.SandboxID != id {
+		t.Errorf("with room, got %+v, %v; want %s", got, err, id)
+	}
 }
 
 func TestReuseRestartsTheIdleTimer(t *testing.T) {

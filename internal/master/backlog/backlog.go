@@ -108,6 +108,10 @@ func New(c Config) *Backlog {
 	return b
 }
 
+// ErrNotTried means that a wait ended before the backlog had checked whether the request fits. The caller should try
+// once without a room.
+var ErrNotTried = errors.New("the wait ended before the request was tried")
+
 // Wait blocks until there is room for r. It returns no room and no error if waiting cannot help for a reason that
 // the create itself will report. A create that has lost its room passes that as lost, and gets its place back.
 func (b *Backlog) Wait(ctx context.Context, r Request, deadline time.Time, lost *Room) (*Room, error) {
@@ -140,8 +144,8 @@ func (b *Backlog) Wait(ctx context.Context, r Request, deadline time.Time, lost 
 		return <-t.room, nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
-	case cause == nil: // The create was never tried, so it tries once by itself.
-		return nil, nil
+	case cause == nil:
+		return nil, ErrNotTried
 	}
 	return nil, Expired(cause)
 }

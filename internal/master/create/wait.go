@@ -171,6 +171,9 @@ func (svc *Service) awaitRoom(ctx context.Context, w *waitable, deadline time.Ti
 	start := time.Now()
 	room, err := svc.Backlog.Wait(serving, request, deadline, lost)
 	w.waited += time.Since(start)
+	if errors.Is(err, backlog.ErrNotTried) {
+		err = nil
+	}
 	if err != nil && serving.Err() != nil && ctx.Err() == nil {
 		err = fault.New(fault.ServerStopping, "the master stopped while the create waited for room")
 	}

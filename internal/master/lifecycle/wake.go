@@ -98,18 +98,15 @@ func (r *resumer) queue(ctx context.Context) error {
 	case r.unqueued && r.delays.Wait(ctx) != nil:
 		return r.failure
 	}
-	hadTime := time.Now().Before(r.deadline)
 	room, err := r.svc.awaitRoom(ctx, r.row, r.call, r.deadline, r.room)
-	if err != nil && !errors.Is(err, errWakeOutdated) {
+	mayTry := err == nil || errors.Is(err, backlog.ErrNotTried)
+	if !mayTry && !errors.Is(err, errWakeOutdated) {
 		return err
 	}
 	r.Known = false // During the wait, its copy may have become current, or its host may have gone.
 	r.room = room
-	r.HasRoom = err == nil
-	// awaitRoom returns neither room nor an error in two cases: waiting cannot help, or the deadline passed before the
-	// queue tried this call. The second case must end with wait_expired.
-	ranOut := hadTime && !time.Now().Before(r.deadline)
-	r.unqueued = err == nil && room == nil && !ranOut
+	r.HasRoom = mayTry
+	r.unqueued = err == nil && room == nil
 	r.Moves = 0
 	r.NoTarget = false
 	r.meet(sandbox.NoObstacle, nil)
