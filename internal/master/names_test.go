@@ -235,7 +235,9 @@ func TestWaitingCreatesShareAName(t *testing.T) {
 		// A create that waits holds no name, and ends when another takes it.
 		must(t, r.api.DeleteSandbox(ctx, h.live()[0]))
 		large, small := waitingCreate("1000m"), waitingCreate("500m")
-		r.mustCreate(small)
+		// This goes through the master that gets the large create. Otherwise that master could still see an empty host and
+		// try the large create, which holds its name during each attempt.
+		must(t, errOf(masters[1].CreateSandbox(ctx, small)))
 		large.Name, small.Name, small.Wait = "late", "late", 0
 		late := createAsync(ctx, masters[1], large)
 		awaitWaiting(t, r.api, 1)
