@@ -2,7 +2,9 @@ package scheduler_test
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -30,7 +32,8 @@ func newFakeFleet(n int) *fakeFleet {
 	w := &fakeFleet{hosts: map[host.ID]*hostState{}}
 	for i := range n {
 		f := newHost(fmt.Sprintf("h%02d", i))
-		w.hosts[f.ID] = &hostState{record: f, sandboxes: map[sandbox.ID]host.Resources{}}
+		// A real host never reports revision 0, which would mean that its reports cannot be put in order.
+		w.hosts[f.ID] = &hostState{record: f, sandboxes: map[sandbox.ID]host.Resources{}, revision: 1}
 	}
 	return w
 }
@@ -163,10 +166,10 @@ func TestLedgersOfSeveralMasters(t *testing.T) {
 					m.ledger.Observe(m.view)
 				}
 			case 7:
-				for id, on := range running { // terminate one sandbox
-					w.remove(on, id)
+				if ids := slices.Sorted(maps.Keys(running)); len(ids) > 0 { // terminate one sandbox
+					id := ids[rng.IntN(len(ids))]
+					w.remove(running[id], id)
 					delete(running, id)
-					break
 				}
 				if !alone && rng.IntN(20) == 0 {
 					*m = *w.master(at) // restart with an empty ledger
