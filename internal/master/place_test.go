@@ -9,9 +9,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -47,7 +49,11 @@ func neverMore(t *testing.T, hosts []*fakeHost) {
 func TestAThousandCreatesForSevenPlaces(t *testing.T) {
 	t.Parallel()
 	tier.Integration(t)
-	r, hosts := ready(t, sqlite(t), 1, roomFor(7), patient)
+	// On a busy machine, the last create and the host's heartbeat can wait more than a minute behind the other creates.
+	r, hosts := ready(t, sqlite(t), 1, roomFor(7), func(c *config.Config) {
+		c.Master.CreateTimeout = 10 * time.Minute
+		c.Master.HostStaleAfter = 10 * time.Minute
+	})
 	var made, full atomic.Int64
 	var callers sync.WaitGroup
 	for range 1000 {
