@@ -55,7 +55,7 @@ func (f *fixture) awaitCores(what, id string, programs, want int) {
 	}
 	var busy []*process
 	for range programs {
-		busy = append(busy, f.start(f.t, id, "probe", "spin", "600000"))
+		busy = append(busy, f.start(f.t, id, "probe", "busy"))
 	}
 	testkit.EventuallySucceeds(f.t, "the cores of "+what+" sandbox", func() error { return usesCores(kernel(id), want) })
 	for _, p := range busy {

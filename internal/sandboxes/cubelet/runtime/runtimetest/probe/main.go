@@ -103,6 +103,8 @@ func run(what, first, second string) error {
 		return pool(number(first), second)
 	case "spin":
 		spin(time.Duration(number(first)) * time.Millisecond)
+	case "busy":
+		return keepOneThreadBusy()
 	case "fork":
 		return fork(number(first))
 	case "files":
