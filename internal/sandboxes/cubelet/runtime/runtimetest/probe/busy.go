@@ -4,9 +4,9 @@ import "syscall"
 
 // keepOneThreadBusy runs an endless loop in a forked child.
 //
-// A loop in this process would not run alone, because Go's monitor thread wakes every 10 ms to preempt it. On a loaded
-// host, that thread waits so long for a core that the sandbox seems to run two threads all the time. A forked child has
-// no monitor, and the parent's monitor sleeps while the parent waits.
+// The loop cannot run in this process, because Go's sysmon thread wakes every 10 ms to preempt it. On a loaded host,
+// sysmon stays runnable for so long that gVisor counts two running threads and never reports the work as serial. A forked
+// child has no sysmon, and the parent's sysmon sleeps while the parent waits.
 func keepOneThreadBusy() error {
 	pid, _, errno := syscall.RawSyscall(syscall.SYS_CLONE, uintptr(syscall.SIGCHLD), 0, 0)
 	if errno != 0 {
