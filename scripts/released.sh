@@ -2,7 +2,7 @@
 # Builds releases from git history, once, for the upgrade tests in test/compat/upgrade.
 # The microVM kernel and QEMU are not pinned, so the tests give every release the current ones.
 #   released.sh        builds the newest release
-#   released.sh bench  adds the paddock program of 0.4.0, from which bench/scale upgrades
+#   released.sh bench  adds 0.5.0 for bench/e2b, and the paddock program of 0.4.0, from which bench/scale upgrades
 #   released.sh all    builds every release
 . "$(dirname "$0")/lib.sh"
 [[ $* =~ ^(bench|all)?$ ]] || die "usage: released.sh [bench|all]"
@@ -41,13 +41,15 @@ release() {
 }
 
 # With the Go and the flags of `make build`, the packages that have not changed come from the build cache.
+release 0.6.0 a443c8bebbbe4a8d6ebc78c74a79977091a7b18d "$TOOLS/released-a443c8be" paddock paddock-guest paddock-vminit runsc
+[ $# != 0 ] || exit 0
 release 0.5.0 a419365f6ee6df9718dcc946e76f41f402dd60bd "$TOOLS/released-a419365f" paddock paddock-guest paddock-vminit runsc
 
 # The others get Go 1.26, as they did when they were released. That also tests data that an older standard library wrote.
 release_0_4() { old_go release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" "$@"; }
 if [ "$*" = bench ]; then
 	release_0_4 paddock
-elif [ "$*" = all ]; then
+else
 	release_0_4 paddock paddock-guest paddock-vminit runsc
 	old_go release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
 	old_go release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc

@@ -119,7 +119,7 @@ func run(ctx context.Context) error {
 	flag.StringVar(&o.work, "work", "", "work, twocpus, drivers, clonework: kinds of work, with commas (default all)")
 	flag.StringVar(&o.project, "project", "", "projects: node or python (default both)")
 	flag.IntVar(&o.growthFrom, "growth-from", 10, "growth: the smaller count of sandboxes; the larger is ten times that")
-	flag.StringVar(&o.released, "released", ".tools/released-a419365f", "released, paired, twocpus, wakeup, burstcpu, smallfiles: directory of the last release's programs, which scripts/released.sh builds")
+	flag.StringVar(&o.released, "released", ".tools/released-a443c8be", "released, paired, twocpus, wakeup, burstcpu, smallfiles: directory of the last release's programs, which scripts/released.sh builds")
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; many families need runsc")
 	flag.StringVar(&o.accel, "accel", "tcg", "accelerator of microVMs: kvm, or tcg for emulation")
 	flag.StringVar(&o.drivers, "drivers", strings.Join(allDrivers, ","), "drivers: those to compare with native work, with commas")

@@ -10,7 +10,7 @@ import (
 )
 
 // NewestRelease is the version that scripts/released.sh builds by default.
-const NewestRelease = "0.5.0"
+const NewestRelease = "0.6.0"
 
 // releases has the directory of each release in .tools.
 var releases = map[string]string{
@@ -19,6 +19,7 @@ var releases = map[string]string{
 	"0.3.0": "released-a708f9d6",
 	"0.4.0": "released-42bf08af",
 	"0.5.0": "released-a419365f",
+	"0.6.0": "released-a443c8be",
 }
 
 // choosePrograms sets Bin. A release is copied, so that an upgrade can replace it.

@@ -15,21 +15,32 @@ import (
 
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
-// TestUpgradeOnS3 upgrades the kinds of data that 0.5.0 introduced. Most of them need an object store
-// that is not on the host's own disk.
 func TestUpgradeOnS3(t *testing.T) {
 	t.Parallel()
+	upgradeOnS3(t, cluster.NewestRelease)
+}
+
+func TestUpgradeOlderReleaseOnS3(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	upgradeOnS3(t, fifth)
+}
+
+// upgradeOnS3 upgrades the kinds of data that 0.5.0 introduced. Most of them need an object store
+// that is not on the host's own disk.
+func upgradeOnS3(t *testing.T, version string) {
 	b := newBucket(t)
-	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease, Env: b.Env()})
+	in := newInstallation(t, cluster.Options{Release: version, Env: b.Env()})
 	in.Setenv("PADDOCK_ARTIFACT_LAYOUT=chunks")
 	in.start()
 	addBox(in, busybox(t))
 	checkImages := b.addChunkedImages(in)
 	checkEvicted := addEvicted(in) // It goes before the other pauses, because it evicts every paused sandbox.
 	checkNames := addNames(in)
-	checkProgram := addPythonProgram(in)
+	checkProgram := addPythonProgram(in, pythonPrograms[version])
 	checkTransfers := b.addDirectTransfers(in)
 
 	in.upgrade()

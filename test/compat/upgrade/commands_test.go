@@ -9,9 +9,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 )
 
-// lastWithoutWatch is the newest release whose hosts and guests cannot list or watch commands.
-const lastWithoutWatch = "0.5.0"
-
 func faultCode(err error) string {
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		return e.Code
@@ -35,7 +32,7 @@ func addOldGuest(in *installation, version string) func() {
 		if n := len(commands); err != nil || n == 0 || commands[n-1].PID != uint32(pid) || strings.Join(commands[n-1].Command, " ") != "busybox sleep 3600" {
 			in.t.Errorf("the commands of an old guest: %+v, %v", commands, err)
 		}
-		if version <= lastWithoutWatch {
+		if version <= fifth {
 			_, err = api.WatchCommand(ctx, id, uint32(pid), client.WatchOptions{})
 			in.want("a watch with an old guest", faultCode(err), "unsupported")
 		}

@@ -122,7 +122,9 @@ func TestUpFinalizesByItself(t *testing.T) {
 func TestUpFinalizesAnOlderRelease(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	upFinalizes(t, fourth)
+	for _, version := range []string{fifth, fourth} {
+		t.Run(version, func(t *testing.T) { upFinalizes(t, version) })
+	}
 }
 
 // upFinalizes upgrades `paddock up` with its stores in a directory, and restores durable state on an empty host.

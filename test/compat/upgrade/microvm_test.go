@@ -15,7 +15,7 @@ func TestUpgradeMicroVMs(t *testing.T) {
 // The microVMs of 0.3.0 have no record of their CPU model.
 func TestUpgradeOlderMicroVMs(t *testing.T) {
 	tier.Long(t)
-	for _, version := range []string{fourth, third} {
+	for _, version := range []string{fifth, fourth, third} {
 		t.Run(version, func(t *testing.T) { upgradeMicroVMs(t, version) })
 	}
 }

@@ -16,7 +16,9 @@ func TestRollback(t *testing.T) {
 func TestRollbackToOlderRelease(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	testRollback(t, fourth, cluster.SQLite)
+	for _, version := range []string{fifth, fourth} {
+		t.Run(version, func(t *testing.T) { testRollback(t, version, cluster.SQLite) })
+	}
 }
 
 func TestRollbackOnMariaDB(t *testing.T) {

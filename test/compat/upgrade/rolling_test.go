@@ -99,7 +99,7 @@ func upgradeInOrder(t *testing.T, version string, database cluster.Database) {
 	refusedFor("master " + machine)
 	replace("master1")
 	createBehindPausedSandbox(t, c, version)
-	if version <= lastWithoutWatch {
+	if version <= fifth {
 		_, listErr := c.Master.ListCommands(t.Context(), kept[0])
 		_, watchErr := c.Master.WatchCommand(t.Context(), kept[0], 2, client.WatchOptions{})
 		if faultCode(listErr) != "unsupported" || faultCode(watchErr) != "unsupported" {
@@ -112,11 +112,13 @@ func upgradeInOrder(t *testing.T, version string, database cluster.Database) {
 	replace("proxy")
 	replace("host0")
 	refusedFor("cubelet host1")
-	if r := c.Try("runtime", "list", "--everywhere"); r.Code != 0 || !strings.Contains(r.Stderr, "host1 has: its cubelet is too old") || strings.Contains(r.Stderr, "host0") {
-		t.Errorf("the list of runtimes beside an old host: %+v", r)
-	}
-	if r := c.Try("runtime", "retire", "--everywhere", "paddock-any"); !strings.Contains(r.Stderr, "upgrade_not_finalized") {
-		t.Errorf("a retirement that an old master would ignore: %+v", r)
+	if version <= fifth {
+		if r := c.Try("runtime", "list", "--everywhere"); r.Code != 0 || !strings.Contains(r.Stderr, "host1 has: its cubelet is too old") || strings.Contains(r.Stderr, "host0") {
+			t.Errorf("the list of runtimes beside an old host: %+v", r)
+		}
+		if r := c.Try("runtime", "retire", "--everywhere", "paddock-any"); !strings.Contains(r.Stderr, "upgrade_not_finalized") {
+			t.Errorf("a retirement that an old master would ignore: %+v", r)
+		}
 	}
 
 	// Saved state moves between the versions in both directions.
@@ -141,7 +143,7 @@ func upgradeInOrder(t *testing.T, version string, database cluster.Database) {
 }
 
 // createBehindPausedSandbox asks an old host for the disk space of its paused sandbox. The new masters evict that from
-// a host of 0.5.0. A host of 0.4.0 keeps it, so they refuse the create.
+// a host of 0.5.0 or later. A host of 0.4.0 keeps it, so they refuse the create.
 func createBehindPausedSandbox(t *testing.T, c *cluster.Cluster, version string) {
 	const host = "host1"
 	awaitHost := func(what string, ok func(*client.Host) bool) (h *client.Host) {

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"crypto/rand"
 	"fmt"
 	"net/http"
 	"testing"
@@ -8,10 +9,14 @@ import (
 	"github.com/paddock-dev/paddock/test/egress/rig"
 )
 
-// newInternet serves the injected headers back.
+// newInternet serves the injected headers back. Its path /changing has a new body each time.
 func newInternet(t *testing.T) *rig.Internet {
 	internet := rig.NewInternet(t)
 	internet.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/changing" {
+			fmt.Fprint(w, rand.Text())
+			return
+		}
 		fmt.Fprint(w, r.Header.Get("Authorization"), ", ", r.Header.Get("X-Api-Key"))
 	}))
 	return internet

@@ -54,10 +54,12 @@ const (
 	third = "0.3.0"
 	// fourth is the last release without names, eviction, direct transfers and images in packs.
 	fourth = "0.4.0"
+	// fifth is the last release without recordings, Docker's API, retirements everywhere and watched commands.
+	fifth = "0.5.0"
 )
 
-// rollingReleases are the two releases whose processes may run beside today's, each with its last schema step.
-var rollingReleases = map[string]int{cluster.NewestRelease: 45, fourth: 37}
+// rollingReleases are the releases whose processes may run beside today's, each with its last schema step.
+var rollingReleases = map[string]int{cluster.NewestRelease: 46, fifth: 45, fourth: 37}
 
 // hasOlderSchema reports whether today's version adds migrations to the database of a rolling release.
 // If it adds none, the upgrade has nothing to finalize, and the release can always return.
@@ -82,6 +84,9 @@ func upgradeRecent(t *testing.T, version string, database cluster.Database) {
 	add := func(s *stored, in *installation) func() {
 		clone := prepareRuns(in, internet.Files()...)
 		checks := inOrder(s.addTenant(in), addSecrets(in), s.addForks(in), s.addRuns(in, clone), addCachedSetup(in, clone, version), addOldGuest(in, version))
+		if version > fifth {
+			checks = inOrder(checks, addRecording(in), addStoppedContainer(in))
+		}
 		if version == third {
 			return checks
 		}
@@ -93,7 +98,7 @@ func upgradeRecent(t *testing.T, version string, database cluster.Database) {
 func TestUpgradeFromOlderReleases(t *testing.T) {
 	tier.Long(t)
 	databases := []cluster.Database{cluster.SQLite, cluster.MariaDB}
-	for _, version := range []string{fourth, third} {
+	for _, version := range []string{fifth, fourth, third} {
 		for _, database := range databases {
 			t.Run(version+"/"+string(database), func(t *testing.T) { upgradeRecent(t, version, database) })
 		}

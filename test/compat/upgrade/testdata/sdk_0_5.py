@@ -1,6 +1,6 @@
 """A user's program, written for the Python SDK of 0.5.0. It must keep working without changes.
 
-usage: program.py before|after DIRECTORY
+usage: sdk_0_5.py before|after DIRECTORY
 
 The half "before" runs against the release, and the half "after" against the upgraded server.
 DIRECTORY keeps what the program remembers in between.
