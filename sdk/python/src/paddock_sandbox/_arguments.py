@@ -132,8 +132,6 @@ def _checking(method: Callable[..., Any]) -> Callable[..., Any]:
             return value
         if value is None and parameter.default is not parameter.empty:
             return parameter.default
-        if name in ("check", "follow") and parameter.annotation is bool and isinstance(value, str):  # Release 0.5.0 accepted that.
-            return bool(value)
         try:
             return _accept(parameter.annotation, value)
         except _Mismatch as mismatch:

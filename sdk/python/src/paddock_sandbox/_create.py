@@ -36,8 +36,6 @@ async def create(http: Transport, path: str, body: Json, accept: Callable[[Json]
 def check_honored(answer: Json) -> None:
     """Refuses a new sandbox whose create the master has partly ignored."""
     for warning in () if answer.get("reused") else answer.get("warnings") or ():
-        if warning.startswith("unknown field"):
-            raise InvalidError("unsupported", f"the master is too old for this request: {warning}", "omit the option, or upgrade the master")
         if "has no effect" in warning:
             raise InvalidError("invalid_input", for_python(warning), "omit the option, or use a template that does not set it")
 

@@ -15,7 +15,7 @@ from urllib.parse import quote
 import httpcore
 import httpx
 
-from ._errors import InvalidError, PaddockError, UnavailableError, from_detail, invalid, unavailable
+from ._errors import PaddockError, UnavailableError, from_detail, invalid, unavailable
 from ._login import Target
 from ._loop import is_own, kept_open, look_up_names_in_threads
 from ._output import printable
@@ -31,7 +31,6 @@ Content = Callable[[], AsyncIterator[bytes]]  # called for each attempt
 _SILENCE = 60  # seconds; the master sends keepalives while it works on a request
 _REFUSED = 0.3  # how long to try an address that has never answered, which is probably wrong
 _ALWAYS_READ = 256 << 10  # The master reads this much of a request that it has refused.
-_ROUTES_OF_0_6 = ("/cube/sandbox/commands", "/cube/sandbox/exec/watch", "/cube/sandbox/files/info", "/cube/sandbox/paths")
 
 
 class Repeat(enum.Enum):
@@ -168,7 +167,7 @@ class Transport:
             kept_open.discard(pool)
             await pool.aclose()
 
-    def refusal(self, path: str, status: int, body: bytes) -> Exception:
+    def refusal(self, status: int, body: bytes) -> Exception:
         try:
             error = from_detail(json.loads(body)["error"], status)
         except (ValueError, LookupError, TypeError, AttributeError):
@@ -176,8 +175,6 @@ class Transport:
             error = self._unavailable(f"{server} at {self.target.address} answered with status {status}, and not as a Paddock master")
             return Interrupted(error) if status in (500, 502, 503, 504) else error
         self.reached = True
-        if status == 405 or (error.code == "not_found" and path in _ROUTES_OF_0_6):
-            return InvalidError("unsupported", f"the master is too old for this call to {path}", "upgrade the master")
         return error
 
     def broken(self, cause: BaseException, *, sent: bool, silent: bool = False) -> Interrupted:
@@ -220,7 +217,7 @@ class Transport:
                 response = Response(raw)
                 await response.begin()
                 if response.status >= 300:
-                    raise self.refusal(path, response.status, await response.read())
+                    raise self.refusal(response.status, await response.read())
                 self.reached = True
                 yield response
         except (httpx.TransportError, ssl.SSLError) as error:

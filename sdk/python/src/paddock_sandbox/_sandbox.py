@@ -374,7 +374,7 @@ class AsyncSandbox:
             except PaddockError as error:
                 if error.retryable:
                     raise
-                return  # The master is older than this route, or the call itself will report the error.
+                return  # The call itself will report the error.
         home, working = (self._directories[user].get(name, "") for name in ("home", "working_dir"))
         if home != working:
             full, other = (posixpath.normpath(posixpath.join(start, path)) for start in (home, working))

@@ -82,7 +82,7 @@ class Socket:
                 max_queue=2,
             )
         except InvalidStatus as error:
-            raise http.refusal(path, error.response.status_code, bytes(error.response.body)) from None
+            raise http.refusal(error.response.status_code, bytes(error.response.body)) from None
         except (OSError, EOFError, asyncio.TimeoutError, WebSocketException) as error:
             raise http.broken(error, sent=isinstance(error, ConnectionResetError) or not isinstance(error, OSError | ProxyError)) from error
         http.reached = True

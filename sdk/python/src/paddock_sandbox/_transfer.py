@@ -104,7 +104,7 @@ async def _upload_file(http: Transport, query: Json, file: IO[bytes], name: str)
         pass  # Until a writer has opened the pipe, a read would report its end.
     answer = await _put(http, query, from_file(file))
     if mode not in (None, 0o644) and not answer.get("mode_supported"):
-        warn(f"{name} was copied without its mode {mode:04o}, because the sandbox's guest or the server is too old; use chmod in the sandbox")
+        warn(f"{name} was copied without its mode {mode:04o}, because the sandbox's guest is too old; use chmod in the sandbox")
 
 
 async def _save(response: Response, target: FileTarget, budget: Budget) -> None:

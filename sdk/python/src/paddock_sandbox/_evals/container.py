@@ -14,7 +14,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Literal
 
-from .._errors import CapacityError, CommandError, InvalidError, PaddockError
+from .._errors import CapacityError, CommandError, PaddockError
 from .._http import Json
 from .._output import Result
 from .._process import AsyncProcess, feed
@@ -121,7 +121,7 @@ class Container(ABC):
         """Copies out of the sandbox itself, without the links that lead out of the copy. A single file also keeps its time."""
         await self.box.download(source, target, user="root", max_size=room.size, max_entries=room.entries, outside_links=False)
         if target.is_file():  # noqa: ASYNC240
-            with suppress(InvalidError, ValueError, OverflowError):  # The master is older than this route, or the time is out of range.
+            with suppress(ValueError, OverflowError):  # The time is missing or out of range.
                 entry = (await self.box._http.get("/cube/sandbox/files/info", host_outage=True, **self.box._file(source, "root")))["entry"]
                 modified = datetime.fromisoformat(re.sub(r"\.\d+", "", entry.get("modified_at", "")).replace("Z", "+00:00")).timestamp()
                 os.utime(target, (modified, modified))
