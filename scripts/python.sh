@@ -58,13 +58,13 @@ python_environment() {
 # provide_sdk_packages puts what builds and tests sdk/python into .tools/sdk-python.
 provide_sdk_packages() { python_packages sdk/python/requirements-test.txt sdk-python "packages for the Python SDK"; }
 
-# provide_oldest_python puts Python 3.10, and wheels of those packages for it, into .tools/sdk-oldest.
+# provide_oldest_python puts Python 3.11, and wheels of those packages for it, into .tools/sdk-oldest.
 provide_oldest_python() {
 	local dir=$TOOLS/sdk-oldest pins=$ROOT/sdk/python/requirements-test.txt
-	from_conda sdk-oldest/python python=3.10.18 pip
+	from_conda sdk-oldest/python python=3.11.17 pip
 	! cmp -s "$pins" "$dir/installed" || return 0
 	rm -rf "$dir/wheels"
-	quiet "wheels for Python 3.10" "$dir/python/bin/python" -m pip download --no-deps --only-binary :all: --dest "$dir/wheels" -r "$pins"
+	quiet "wheels for Python 3.11" "$dir/python/bin/python" -m pip download --no-deps --only-binary :all: --dest "$dir/wheels" -r "$pins"
 	cp "$pins" "$dir/installed"
 }
 

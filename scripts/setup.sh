@@ -11,7 +11,7 @@
 #   release: the newest release; releases: all of them, and old-runtime; mysql: MySQL 8; builds: the image with build tools
 #   kernels: the packages of the code interpreter with R and Java
 #   compilers: the packages of `base --with build`, and sources for it to compile
-#   python: Python 3.10, with wheels of what sdk/python needs
+#   python: Python 3.11, with wheels of what sdk/python needs
 #   microvm: run, with QEMU 10 and a kernel; chart: only Helm and OpenTofu
 #   ui: run, with Chromium and what else the console's tests need
 #   real: run, with the agents, projects and packages of test/real

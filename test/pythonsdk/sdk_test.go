@@ -58,14 +58,14 @@ func TestInstallFromSource(t *testing.T) {
 	}
 }
 
-// install makes the virtual environment dir/venv with Python 3.10, and imports the package there without its source.
+// install makes the virtual environment dir/venv with Python 3.11, and imports the package there without its source.
 func install(t *testing.T, dir, what string) {
 	t.Helper()
 	shell(t, dir, `"$TOOLS/python/bin/python" -m venv venv
 		venv/bin/pip install --quiet --no-index --find-links "$TOOLS/wheels" `+what+`
 		rm -rf repo dist
 		venv/bin/python -I -c 'import paddock_sandbox; paddock_sandbox.Client("http://127.0.0.1:1").close()'
-		test -e venv/lib/python3.10/site-packages/paddock_sandbox/py.typed`)
+		test -e venv/lib/python3.11/site-packages/paddock_sandbox/py.typed`)
 }
 
 func shell(t *testing.T, dir, script string) {

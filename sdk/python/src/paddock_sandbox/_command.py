@@ -201,7 +201,7 @@ class Command:
             return
         self._stopping = True
         if self._attached and not self.pid:
-            with suppress(asyncio.TimeoutError):
+            with suppress(TimeoutError):
                 await asyncio.wait_for(self.started(), _STOP_TIME)
         if self.pid and not self.done:
             await self._kill()
@@ -210,7 +210,7 @@ class Command:
     async def _kill(self) -> None:
         try:
             await asyncio.wait_for(self.signal(9), _STOP_TIME)
-        except (PaddockError, asyncio.TimeoutError) as error:
+        except (TimeoutError, PaddockError) as error:
             log.info("could not kill process %d of sandbox %s: %s", self.pid, self.sandbox_id, error)
 
     def abandon(self) -> None:

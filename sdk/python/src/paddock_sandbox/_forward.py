@@ -109,7 +109,7 @@ async def wait_for_port(http: Transport, sandbox_id: str, port: int, timeout: fl
 
     try:
         tunnel = await asyncio.wait_for(poll(), timeout)
-    except asyncio.TimeoutError:
+    except TimeoutError:
         message = f"port {port} of sandbox {sandbox_id} accepted no connection within {timeout:g} seconds"
         raise WaitTimeoutError(
             "deadline_exceeded", message, "read the server's output with `attach(pid)`, or with `logs()` for the start command, or raise `timeout=`"

@@ -284,7 +284,7 @@ class Transport:
             async with self.open("PUT", path, query, headers, no_content()):
                 pass
 
-        with suppress(Interrupted, UnavailableError, asyncio.TimeoutError):
+        with suppress(Interrupted, UnavailableError, TimeoutError):
             await asyncio.wait_for(ask(), 2)  # A master that accepts the upload waits for its content.
 
     async def get(self, path: str, /, *, host_outage: bool = False, **query: Any) -> Json:

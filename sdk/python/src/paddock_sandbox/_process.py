@@ -120,7 +120,7 @@ class AsyncProcess:
             return await self._wait(max_output)
         if not timeout >= 0:
             raise invalid(f"timeout is {timeout!r}", "pass a number of seconds that is not negative")
-        with suppress(asyncio.TimeoutError):
+        with suppress(TimeoutError):
             return await asyncio.wait_for(self._wait(max_output), max(timeout, 0.001))
         if self._command.done:
             return await self._wait(max_output)

@@ -361,7 +361,7 @@ class AsyncSandbox:
 
     async def _check_cwd(self, request: Json) -> None:
         if _is_relative(request.get("cwd", "")):
-            with suppress(asyncio.TimeoutError, PaddockError):  # The warning must not use up the command's timeout.
+            with suppress(TimeoutError, PaddockError):  # The warning must not use up the command's timeout.
                 await asyncio.wait_for(self._warn_if_relative(request["cwd"], request.get("user")), 2)
 
     async def _warn_if_relative(self, path: str, user: str | None) -> None:

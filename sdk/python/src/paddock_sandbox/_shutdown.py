@@ -20,7 +20,7 @@ from ._tasks import background, finish, log, warn
 
 _PATIENCE = 10  # The program gives up and exits when no cleanup has succeeded for this many seconds.
 _AT_ONCE = 32
-_LIBRARIES = sys.stdlib_module_names | {"anyio", "certifi", "exceptiongroup", "h11", "httpcore", "httpx", "idna", "sniffio", "websockets"}
+_LIBRARIES = sys.stdlib_module_names | {"anyio", "certifi", "h11", "httpcore", "httpx", "idna", "sniffio", "websockets"}
 
 _owed: dict["Cleanup", int] = {}  # Each cleanup has the ID of the process that owes it.
 _modules: dict[str, ModuleType] = {}

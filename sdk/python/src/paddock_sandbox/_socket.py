@@ -83,7 +83,7 @@ class Socket:
             )
         except InvalidStatus as error:
             raise http.refusal(error.response.status_code, bytes(error.response.body)) from None
-        except (OSError, EOFError, asyncio.TimeoutError, WebSocketException) as error:
+        except (OSError, EOFError, WebSocketException) as error:
             raise http.broken(error, sent=isinstance(error, ConnectionResetError) or not isinstance(error, OSError | ProxyError)) from error
         http.reached = True
         return cls(http, connection)

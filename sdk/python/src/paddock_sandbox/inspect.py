@@ -105,7 +105,7 @@ class _Sample:
             if out_of_time and isinstance(self.client._http, WatchedTransport):
                 self.client._http.check_timeout()
             blocked, _ = await asyncio.wait_for(blocked_connections(box), _PROBE_TIME)
-        except (PaddockError, asyncio.TimeoutError) as error:
+        except (TimeoutError, PaddockError) as error:
             if out_of_time and not self.failure:
                 self.failure = error if isinstance(error, PaddockError) else unavailable("the sample ran out of time while Paddock did not answer")
         report: dict[str, Any] = {"sandbox_id": box.id, "template_id": box.info.template_id, "blocked_connections": blocked}

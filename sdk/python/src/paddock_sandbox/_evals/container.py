@@ -5,7 +5,6 @@ import codecs
 import math
 import os
 import posixpath
-import re
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
@@ -123,7 +122,7 @@ class Container(ABC):
         if target.is_file():  # noqa: ASYNC240
             with suppress(ValueError, OverflowError):  # The time is missing or out of range.
                 entry = (await self.box._http.get("/cube/sandbox/files/info", host_outage=True, **self.box._file(source, "root")))["entry"]
-                modified = datetime.fromisoformat(re.sub(r"\.\d+", "", entry.get("modified_at", "")).replace("Z", "+00:00")).timestamp()
+                modified = datetime.fromisoformat(entry.get("modified_at", "")).replace(microsecond=0).timestamp()
                 os.utime(target, (modified, modified))
 
     async def _check(self, result: Result) -> Result:
