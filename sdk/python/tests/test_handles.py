@@ -201,3 +201,29 @@ def test_the_exit_waits_for_earlier_atexit_functions_and_respects_pop_all(client
     for sandbox in left:
         sandbox.delete()
     assert (done.stdout.strip(), done.stderr, [sandbox.info.labels["kind"] for sandbox in left]) == ("still there", "", ["popped"])
+
+
+IN_A_DEBUG_LOG = """
+import logging, sys
+from paddock_sandbox import Client, ConflictError, _portal
+
+class Interrupted(logging.Handler):
+    def emit(self, record):
+        if record.name == "root":
+            try:
+                with box:
+                    pass
+            except ConflictError as error:
+                print(error.message)
+
+box = Client().create(image=sys.argv[1], labels={"log": sys.argv[2]})
+_portal._STUCK_SECONDS = 1
+logging.basicConfig(level=logging.DEBUG, handlers=[Interrupted()])
+logging.info("the handler holds its lock")
+"""
+
+
+def test_a_call_that_needs_its_callers_lock_raises_and_leaves_nothing(client: Client, box: Sandbox) -> None:
+    label = unique()
+    done = subprocess.run([sys.executable, "-c", IN_A_DEBUG_LOG, IMAGE, label], env=child_environment(), capture_output=True, text=True, timeout=90)
+    assert (done.stdout, done.stderr, client.sandboxes(labels={"log": label})) == ("the SDK's thread is blocked\n", "", [])

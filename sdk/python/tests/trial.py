@@ -172,7 +172,7 @@ def in_last_finalizer() -> None:
 
 
 def in_log() -> None:
-    """The garbage collector interrupts a thread that holds the lock of the log to which httpx writes."""
+    """The garbage collector interrupts a thread that holds the lock of the program's log."""
 
     class Collecting(logging.Handler):
         def emit(self, record: logging.LogRecord) -> None:

@@ -8,7 +8,7 @@ import os
 import ssl
 import time
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Any, TypeVar
 from urllib.parse import quote
 
@@ -31,6 +31,8 @@ Content = Callable[[], AsyncIterator[bytes]]  # called for each attempt
 _SILENCE = 60  # seconds; the master sends keepalives while it works on a request
 _REFUSED = 0.3  # how long to try an address that has never answered, which is probably wrong
 _ALWAYS_READ = 256 << 10  # The master reads this much of a request that it has refused.
+_TIMEOUTS = httpx.Timeout(_SILENCE, connect=15).as_dict()
+_HEADERS = {"User-Agent": "paddock-sandbox", "X-Paddock-Keepalive": "true", "Accept-Encoding": "identity", "Cache-Control": "no-cache, no-store"}
 
 
 class Repeat(enum.Enum):
@@ -120,7 +122,7 @@ class Transport:
     def __init__(self, target: Target, retry_time: float) -> None:
         self.target, self.retry_time = target, retry_time
         self.reached = False
-        self._pools: dict[asyncio.AbstractEventLoop, httpx.AsyncClient] = {}
+        self._pools: dict[asyncio.AbstractEventLoop, httpx.AsyncHTTPTransport] = {}
 
     def __reduce__(self) -> tuple[object, ...]:
         return Transport, (self.target, self.retry_time), {"reached": self.reached}
@@ -132,7 +134,7 @@ class Transport:
                 loop.call_soon_threadsafe(self._close_in_background, pool)
 
     @staticmethod
-    def _close_in_background(pool: httpx.AsyncClient) -> None:
+    def _close_in_background(pool: httpx.AsyncHTTPTransport) -> None:
         kept_open.discard(pool)
         background(pool.aclose())
 
@@ -143,20 +145,21 @@ class Transport:
             look_up_names_in_threads(loop)
         return loop
 
-    def _pool(self) -> httpx.AsyncClient:
-        """Connections belong to an event loop, and a client may outlive one."""
+    def _pool(self) -> httpx.AsyncHTTPTransport:
+        """Connections belong to an event loop, and a client may outlive one.
+
+        An `httpx.AsyncClient` would log each request, and so wait for the log's lock, which a finalizer that makes a call may hold.
+        """
         loop = self.loop()
         if loop not in self._pools:
             for other in list(self._pools):
                 if other.is_closed():
                     self._pools.pop(other, None)
-            self._pools[loop] = httpx.AsyncClient(
+            self._pools[loop] = httpx.AsyncHTTPTransport(
                 verify=self.target.tls or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),  # plain HTTP need not load any CA
                 trust_env=False,
                 proxy=self.target.proxy or None,
-                timeout=httpx.Timeout(_SILENCE, connect=15),
                 limits=httpx.Limits(max_connections=None, max_keepalive_connections=20),
-                headers={"X-Paddock-Keepalive": "true", "Accept-Encoding": "identity", "Cache-Control": "no-cache, no-store"},
             )
             if is_own(loop):
                 kept_open.add(self._pools[loop])
@@ -211,9 +214,10 @@ class Transport:
         """Makes one attempt, and yields a successful response."""
         key = self.target.key
         credential = {} if not key else {"Authorization": f"Bearer {key}"} if path.startswith("/api/") else {"X-API-KEY": key}
-        url = self.target.address + path
+        url, headers = self.target.address + path, {**_HEADERS, **credential, **headers}
+        request = httpx.Request(method, url, params=encode(query), headers=headers, content=content, extensions={"timeout": _TIMEOUTS})
         try:
-            async with self._pool().stream(method, url, params=encode(query), headers={**credential, **headers}, content=content) as raw:
+            async with aclosing(await self._pool().handle_async_request(request)) as raw:
                 response = Response(raw)
                 await response.begin()
                 if response.status >= 300:

@@ -5,40 +5,35 @@ import os
 import socket
 import sys
 import threading
-from collections.abc import Coroutine, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Coroutine
+from contextlib import suppress
 from functools import partial
-from types import FrameType
 from typing import Any, TypeVar
 
+from ._errors import ConflictError
 from ._tasks import in_thread, start_thread, to_caller
 
 T = TypeVar("T")
 
 # These are kept by process ID, because a forked child inherits the loops but must not run them.
-_shared: dict[int, asyncio.AbstractEventLoop] = {}
+_shared: dict[tuple[int, int], asyncio.AbstractEventLoop] = {}  # The key is the process ID and the level; see `shared_loop`.
 _spare: dict[int, list[asyncio.AbstractEventLoop]] = {}
 
 # The connections of a loop that never closes must outlive their client, so that the loop, and not the garbage collector, closes them.
 kept_open: set[object] = set()
 
 _this_thread = threading.local()
-_interrupted: list[asyncio.AbstractEventLoop | None] = []  # These loops wait for a finalizer that has made a call in their thread.
-
-
-def is_interrupted(loop: asyncio.AbstractEventLoop) -> bool:
-    return loop in _interrupted
 
 
 def is_own(loop: asyncio.AbstractEventLoop) -> bool:
-    return loop is _shared.get(os.getpid())
+    return loop in _shared.values()
 
 
-def _is_logging() -> bool:
-    frame: FrameType | None = sys._getframe()
-    while frame and frame.f_globals.get("__name__") != "logging":
-        frame = frame.f_back
-    return frame is not None
+def running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
 
 
 def look_up_names_in_threads(loop: asyncio.AbstractEventLoop) -> None:
@@ -60,55 +55,37 @@ def _new_loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
-def _serve(loop: asyncio.AbstractEventLoop) -> None:
-    _this_thread.serves = os.getpid()
-    while _shared.get(os.getpid()) is loop:
+def _serve(process: int, level: int, loop: asyncio.AbstractEventLoop) -> None:
+    _this_thread.level = level
+    while _shared.get((process, level)) is loop:
         with suppress(KeyboardInterrupt, SystemExit):  # A task that raises one of these stops the loop, and still reports it.
             loop.run_forever()
 
 
 def shared_loop() -> asyncio.AbstractEventLoop | None:
-    """Returns the loop that runs in a thread of its own, or None if the calling thread must not wait for that thread.
+    """Returns a loop that runs in a thread of its own, or None if Python is shutting down and runs no further threads.
 
-    The thread no longer runs when Python is shutting down. A finalizer may run in that very thread. A finalizer
-    or a signal handler may also have interrupted `logging`, whose locks the thread needs.
+    The program's threads share the loop of level 1. The garbage collector may run a finalizer in that loop's
+    thread, which cannot wait for itself, so the finalizer's calls go to the loop of the next level.
     """
-    process = os.getpid()
-    if sys.is_finalizing() or _is_logging() or getattr(_this_thread, "serves", 0) == process:
+    key = os.getpid(), getattr(_this_thread, "level", 0) + 1
+    if sys.is_finalizing():
         return None
-    if loop := _shared.get(process):
+    if loop := _shared.get(key):
         return loop
     loop = _new_loop()
-    if _shared.setdefault(process, loop) is not loop:  # Another thread was faster.
+    if _shared.setdefault(key, loop) is not loop:  # Another thread was faster.
         loop.close()
-        return _shared.get(process)
+        return _shared.get(key)
     try:
-        if start_thread(partial(_serve, loop)):
+        if start_thread(partial(_serve, *key, loop)):
             return loop
     except BaseException:  # After Ctrl-C, it is unknown whether the thread has started.
-        del _shared[process]
+        del _shared[key]
         raise
-    del _shared[process]
+    del _shared[key]
     loop.close()
     return None
-
-
-@contextmanager
-def _outside_of_any_loop() -> Iterator[None]:
-    """Hides the event loop that a finalizer has interrupted, so that the thread can run another one."""
-    outer = asyncio._get_running_loop()
-    task = asyncio.current_task(outer) if outer and sys.version_info >= (3, 14) else None  # Earlier versions keep this by loop.
-    if outer and task:
-        asyncio._leave_task(outer, task)
-    asyncio._set_running_loop(None)
-    _interrupted.append(outer)
-    try:
-        yield
-    finally:
-        _interrupted.remove(outer)
-        asyncio._set_running_loop(outer)
-        if outer and task:
-            asyncio._enter_task(outer, task)
 
 
 def run_here(work: Coroutine[Any, Any, T]) -> T:
@@ -118,16 +95,18 @@ def run_here(work: Coroutine[Any, Any, T]) -> T:
         to_caller.set(None)
         return await work
 
+    if running_loop():
+        work.close()
+        raise ConflictError("state_conflict", "Python cannot start the thread that a blocking call needs inside an event loop", "use AsyncClient")
     spare = _spare.setdefault(os.getpid(), [])
-    with _outside_of_any_loop():
-        try:
-            loop = spare.pop()
-        except IndexError:
-            loop = _new_loop()
-        task = loop.create_task(unrelated_to_any_call())
-        try:
-            return loop.run_until_complete(task)
-        finally:
-            if task.cancel():  # Ctrl-C has interrupted the loop.
-                loop.run_until_complete(asyncio.wait([task]))
-            spare.append(loop)
+    try:
+        loop = spare.pop()
+    except IndexError:
+        loop = _new_loop()
+    task = loop.create_task(unrelated_to_any_call())
+    try:
+        return loop.run_until_complete(task)
+    finally:
+        if task.cancel():  # Ctrl-C has interrupted the loop.
+            loop.run_until_complete(asyncio.wait([task]))
+        spare.append(loop)

@@ -9,7 +9,7 @@ from queue import Empty, SimpleQueue
 from typing import Any, TypeVar
 
 from ._errors import ConflictError, PaddockError
-from ._loop import is_interrupted, run_here, shared_loop
+from ._loop import run_here, running_loop, shared_loop
 from ._shutdown import is_left_behind, prepare_for_finalizer
 from ._tasks import background, to_caller
 
@@ -17,6 +17,9 @@ T = TypeVar("T")
 W = TypeVar("W")
 
 _STUCK_SECONDS = 20
+
+# The loops whose threads are waiting for a blocking call. One of the SDK's loops is here during a finalizer's call, and is not stuck.
+_waiting: list[asyncio.AbstractEventLoop | None] = []
 
 # The loop's thread sends the caller functions to run, and then None. Unlike a lock or a condition, this queue is safe in signal handlers.
 Mailbox = SimpleQueue[Callable[[], None] | None]
@@ -37,7 +40,7 @@ def _wait(loop: asyncio.AbstractEventLoop, mailbox: Mailbox, process: int) -> No
         try:
             errand = mailbox.get(timeout=1)
         except Empty:
-            if not is_interrupted(loop):
+            if loop not in _waiting:
                 unanswered.append(None)
             if len(unanswered) > _STUCK_SECONDS or loop.is_closed():
                 raise _Unattended("the SDK's thread is blocked", "do not make calls while holding a lock that it needs") from None
@@ -50,6 +53,7 @@ def _wait(loop: asyncio.AbstractEventLoop, mailbox: Mailbox, process: int) -> No
 
 def call(work: Coroutine[Any, Any, T], creates: bool = False) -> T:
     """Returns the result of work. After an interruption such as Ctrl-C, it first waits for the cleanup."""
+    _waiting.append(blocked := running_loop())
     try:
         if loop := shared_loop():
             return _call_on(loop, work, creates)
@@ -62,6 +66,8 @@ def call(work: Coroutine[Any, Any, T], creates: bool = False) -> T:
         if is_left_behind():  # The exit has removed what this thread was using. SystemExit ends a thread without a traceback.
             raise SystemExit(1) from error
         raise
+    finally:
+        _waiting.remove(blocked)
 
 
 def _call_on(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T], creates: bool) -> T:
