@@ -4,6 +4,7 @@ import asyncio
 import contextvars
 import inspect
 import logging
+import os
 import random
 import sys
 import threading
@@ -11,7 +12,7 @@ import time
 import warnings
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
-from types import FrameType
+from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
 import anyio
@@ -22,6 +23,9 @@ T = TypeVar("T")
 P = ParamSpec("P")
 
 log = logging.getLogger("paddock_sandbox")
+
+# This makes a warning point at the line where the program called this package, which Python 3.11 cannot do.
+_AT_THE_CALLER: dict[str, Any] = {"skip_file_prefixes": (os.path.dirname(__file__) + os.sep,)} if sys.version_info >= (3, 12) else {}
 
 _running: set[asyncio.Task[Any]] = set()  # an event loop holds its tasks only weakly
 
@@ -114,15 +118,8 @@ class PaddockWarning(UserWarning):
 
 
 def warn(message: str) -> None:
-    """Issues a `PaddockWarning` that points at the line where the program called this package."""
-
-    def issue() -> None:
-        frame: FrameType | None = sys._getframe()
-        level = 1
-        while frame and frame.f_globals.get("__name__", "").partition(".")[0] in (__package__, "contextlib"):
-            frame, level = frame.f_back, level + 1
-        warnings.warn(printable(message), PaddockWarning, level)
-
+    """Issues a `PaddockWarning` in the thread that made the call."""
+    issue = partial(warnings.warn, printable(message), PaddockWarning, **_AT_THE_CALLER)
     if post := to_caller.get():
         post(issue)
     else:
