@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the shards of test/shards.txt, and keeps their results and logs in .cache/shards.
-#   shards.sh run            runs each shard that has not passed on this source tree
+#   shards.sh run            runs each shard that has never run, or whose last run failed
+#   shards.sh release        also runs those whose last pass was on another commit
 #   shards.sh run GLOB...    runs the matching shards, whether or not they have passed
 #   shards.sh status         shows each shard's last pass
 #   shards.sh names          lists the shards
@@ -73,13 +74,13 @@ revision() {
 	echo "$commit${changes:++$(sha256sum <<<"$changes" | cut -c1-6)}"
 }
 
-# results REVISION prints a line for each shard. It has passed if its last run did, on that revision.
+# results prints "NAME STATE COMMIT SEED MINUTES DATE". The state is that of a shard's last run, and the rest describes its last pass.
 results() {
 	mkdir -p $state
 	touch $state/results
-	names | awk -v revision="$1" '
+	names | awk '
 		NF > 1 {
-			result[$1] = $2 == "passed" && $3 != revision "" ? "outdated" : $2
+			result[$1] = $2
 			if ($2 == "passed") pass[$1] = $3 " " $4 " " $5 " " $6
 			next
 		}
@@ -87,9 +88,7 @@ results() {
 }
 
 status() {
-	local at
-	at=$(revision)
-	{ echo SHARD STATE COMMIT SEED MINUTES DATE && results "$at"; } | xargs printf '%-22s %-9s %-16s %-11s %-8s %s\n'
+	{ echo SHARD STATE COMMIT SEED MINUTES DATE && results; } | xargs printf '%-22s %-9s %-16s %-11s %-8s %s\n'
 }
 
 choose_seed() {
@@ -123,9 +122,8 @@ run() {
 	done
 	if [ $# = 0 ]; then
 		check
-		at=$(revision)
-		mapfile -t chosen < <(results "$at" | awk '$2 != "passed" { print $1 }')
-		[ ${#chosen[@]} -gt 0 ] || say "every shard has passed on $at; SHARD='*' runs them again"
+		mapfile -t chosen < <(results | awk '$2 != "passed" { print $1 }')
+		[ ${#chosen[@]} -gt 0 ] || say "every shard has passed; SHARD='*' runs them again, and make test-release those that passed on another commit"
 	fi
 	mkdir -p $state
 	trap 'exit 130' INT
@@ -143,7 +141,18 @@ run() {
 	[ ${#failed[@]} = 0 ] || die "shards failed, with logs in $state. To repeat them: make test-all SHARD='${failed[*]}' TEST_SEED=$TEST_SEED"
 }
 
+release() {
+	local at left
+	at=$(revision)
+	[[ $at != *+* ]] || die "a release needs every shard on one commit: commit or remove your changes first"
+	check
+	mapfile -t left < <(results | awk -v at="$at" '$2 != "passed" || $3 != at "" { print $1 }')
+	[ ${#left[@]} = 0 ] || run "${left[@]}"
+	[ "$(revision)" = "$at" ] || die "the source tree changed while the shards ran: run make test-release again"
+	say "every shard has passed on $at"
+}
+
 case ${1:-} in
-run | status | names | tests | check | slice) "$@" ;;
-*) die "usage: shards.sh run [GLOB...] | status | names | tests | check | slice" ;;
+run | release | status | names | tests | check | slice) "$@" ;;
+*) die "usage: shards.sh run [GLOB...] | release | status | names | tests | check | slice" ;;
 esac

@@ -87,9 +87,25 @@ func TestShardsContinueAfterAFailure(t *testing.T) {
 	c.runs("a", false, "touch .fail-a; "+runShards+" a")
 	c.expect(true, "scripts/shards.sh status", `^a +failed +\S+ +7 `)
 	c.runs("a", true, "rm .fail-a; "+runShards)
+}
 
-	c.expect(true, "echo new >file; scripts/shards.sh status", `^c +outdated `)
+func TestOnlyAReleaseNeedsAllShardsOnOneCommit(t *testing.T) {
+	const release = "scripts/shards.sh release"
+	c := newCheckout(t, threeShards).withoutSetup()
+	commit := func() string {
+		return strings.TrimSpace(c.expect(true, "git add . && git -c user.name=t -c user.email=t@example.invalid commit -qm next && git rev-parse --short=8 HEAD"))
+	}
+	first := commit()
 	c.runs("abc", true, runShards)
+	c.runs("", true, "echo new >file; "+runShards, "every shard has passed")
+	c.runs("", false, release, "commit or remove your changes")
+
+	second := commit()
+	c.runs("b", true, runShards+" b")
+	c.expect(true, "scripts/shards.sh status", `^a +passed +`+first+` `, `^b +passed +`+second+` `)
+	c.runs("ac", false, "touch .fail-c; "+release)
+	c.runs("c", true, "rm .fail-c; "+release, "every shard has passed on "+second)
+	c.runs("", true, release, "every shard has passed on "+second)
 }
 
 func TestShardsContinueAfterAnInterrupt(t *testing.T) {
