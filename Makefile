@@ -1,7 +1,7 @@
 # Each target installs the tools it needs, except test-short and test-status, which need no root and install no packages.
 SHELL := /bin/bash
 
-.PHONY: help setup build package install demo up test-short test test-integration test-all test-status test-ui test-real test-slice test-long test-package test-deploy test-debian13 check docs generate bench clean
+.PHONY: help setup build package install demo up test-short test test-core test-integration test-all test-release test-status test-ui test-real test-slice test-long test-package test-deploy test-debian13 check docs generate bench clean
 
 help: ## List the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 25
@@ -33,12 +33,19 @@ test: build ## Run the unit tests and a short end-to-end test, or every kind of 
 	@[ -z '$(PKG)$(RACE)' ] || scripts/setup.sh test
 	@scripts/test.sh $(or $(PKG),quick)
 
+test-core: build ## Run the integration tests of the master, the store and the host, and a short test of each client
+	@scripts/setup.sh core
+	@scripts/test.sh core
+
 test-integration: build ## Run the tests that need databases, load balancers, SDKs or real agents [PKG=./dir/...] [RACE=1]
 	@scripts/setup.sh test
 	@scripts/test.sh $(or $(PKG),integration)
 
-test-all: ## Run every shard of tests that has not passed on this source tree [SHARD='name glob-*'] [TEST_SEED=n]
+test-all: ## Run every shard of tests that has not passed yet [SHARD='name glob-*'] [TEST_SEED=n]
 	@set -f; scripts/shards.sh run $(SHARD)
+
+test-release: ## Run every shard that has not passed on this commit [TEST_SEED=n]
+	@scripts/shards.sh release
 
 test-status: ## List the shards, with the commit and seed of each one's last pass
 	@scripts/shards.sh status

@@ -32,20 +32,21 @@ install_missing() {
 	[ ${#missing[@]} = 0 ] || install_packages "${missing[@]}"
 }
 
-# provide_programs run|microvm|test: tools are installed. Servers, and packages
+# provide_programs run|microvm|core|test: tools are installed. Servers, and packages
 # that conflict with common ones, are only unpacked.
 provide_programs() {
 	local tools=(/etc/ssl/certs/ca-certificates.crt=ca-certificates ip=iproute2 nft=nftables mke2fs=e2fsprogs mmdebstrap=mmdebstrap git=git)
 	! has apt-get || tools+=("$DEBIAN_KEYRING=debian-archive-keyring") # mmdebstrap needs it, and Ubuntu lacks it
-	[ "$1" = run ] || tools+=(depmod=kmod xz=xz-utils)
-	[ "$1" != test ] || tools+=(qemu-system-x86_64=qemu-system-x86 gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl ps=procps ssh=openssh-client rsync=rsync mkfs.xfs=xfsprogs mkfs.btrfs=btrfs-progs)
+	[[ $1 != microvm && $1 != test ]] || tools+=(depmod=kmod xz=xz-utils)
+	[[ $1 != core && $1 != test ]] || tools+=(runc=runc ps=procps)
+	[ "$1" != test ] || tools+=(qemu-system-x86_64=qemu-system-x86 gcc=gcc /usr/include/stdio.h=libc6-dev iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl ssh=openssh-client rsync=rsync mkfs.xfs=xfsprogs mkfs.btrfs=btrfs-progs)
 	install_missing "${tools[@]}"
 
 	if ! has docker-registry; then
 		unpack registry docker-registry
 		launcher bin/docker-registry registry usr/bin/docker-registry
 	fi
-	[ "$1" = test ] || return 0
+	[[ $1 = core || $1 = test ]] || return 0
 
 	if ! has mariadbd mariadb mariadb-install-db; then
 		unpack mariadb mariadb-server-core mariadb-client-core
@@ -57,18 +58,16 @@ provide_programs() {
 		unpack redis redis-tools
 		launcher bin/redis-server redis usr/bin/redis-check-rdb # one binary, which acts by its name
 	fi
+	provide_busybox
+	[ "$1" = test ] || return 0
+
 	if ! has skopeo; then # its package would bring iptables and a DHCP service
 		unpack skopeo skopeo
 		launcher bin/skopeo skopeo usr/bin/skopeo
 	fi
 	provide_buildah
-	if ! has promtool; then # since Debian 13 it has a package of its own
-		update_lists prometheus
-		extract "$TOOLS/debian/promtool" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)"
-		launcher bin/promtool promtool usr/bin/promtool
-	fi
+	provide_promtool
 	provide_balancers
-	provide_busybox
 }
 
 # provide_runtime [bundled]: builds gVisor into bin/runsc, once for each version of its sources.
@@ -113,6 +112,14 @@ provide_buildah() {
 	! has buildah || return 0
 	unpack buildah buildah netavark
 	launcher bin/buildah buildah usr/bin/buildah '"$@"' 'CONTAINERS_HELPER_BINARY_DIR=$root/usr/lib/podman'
+}
+
+provide_promtool() {
+	! has promtool || return 0
+	update_lists prometheus
+	# Since Debian 13 it has a package of its own.
+	extract "$TOOLS/debian/promtool" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)"
+	launcher bin/promtool promtool usr/bin/promtool
 }
 
 provide_balancers() {

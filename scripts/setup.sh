@@ -5,7 +5,7 @@
 # It can be run again at any time; when all is there it takes a moment.
 # usage: setup.sh LEVEL [--dry-run]; the flag only checks the level's name
 #   run: what `make build` provides, which is enough for `make demo`, `make up` and `make test`
-#   test: for `make test-integration`; bench, check, docs: for the targets with those names
+#   core: for `make test-core`; test: for `make test-integration`; bench, check, docs: for the targets with those names
 #   bench-offline: bench, with all that the benchmarks would otherwise download when they first run
 #   old-runtime: adds the gVisor of 0.1.0 and 0.2.0 to bin/runsc
 #   release: the newest release; releases: all of them, and old-runtime; mysql: MySQL 8; builds: the image with build tools
@@ -29,7 +29,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|downloads|linux|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|bench-offline|check|docs|chart|kubernetes|package|docker|docker-clients|docker-harnesses|arm64|deploy'
+levels='run|core|old-runtime|microvm|ui|real|team|harnesses|everyday|downloads|linux|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|bench-offline|check|docs|chart|kubernetes|package|docker|docker-clients|docker-harnesses|arm64|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 case $level in
@@ -49,7 +49,9 @@ compilers)
 python) provide_oldest_python; exit ;;
 team) provide_python; quiet "base image" "$ROOT/scripts/image.sh"; quiet "published project" "$ROOT/scripts/small-project.sh"; exit ;;
 run | microvm) programs=$level level=run ;;
-test | bench | check) programs=test ;;
+test | bench) programs=test ;;
+core) programs=core ;;
+check) programs=run ;;
 docs) provide_site_generator; exit ;;
 chart) provide_chart_tools; exit ;;
 kubernetes) provide_chart_tools; provide_kubernetes; exit ;;
@@ -167,7 +169,7 @@ esac
 
 check_machine
 provide_programs $programs
-[ "$level" = run ] || [ "$level" = package ] || provide_new_e2fsck
+[ $programs != test ] || provide_new_e2fsck
 
 # An image takes one core for up to a minute, so the images are built while the steps below run.
 images() {
@@ -176,9 +178,9 @@ images() {
 	[ "$level" != bench ] || quiet "image with build tools" "$ROOT/scripts/tools-image.sh"
 	[ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
 }
-[[ $level != test && $level != bench ]] || in_background images
+[[ $programs != core && $programs != test ]] || in_background images
 
-[ $programs = run ] || provide_microvm
+[[ $programs != microvm && $programs != test ]] || provide_microvm
 
 # tool MODULE-DIR PACKAGE NAME: built once for each pin.
 tool() {
@@ -201,7 +203,7 @@ stock_gvisor() {
 	done
 }
 
-[ $programs != test ] || provide_node
+[[ $programs != test && $level != check ]] || provide_node
 if [ "$level" = check ]; then # the checks cannot do without the console
 	"$ROOT/scripts/console.sh" modules
 else
@@ -218,7 +220,7 @@ if [ "$level" = package ]; then # package.sh builds its own gVisor, with the ver
 fi
 
 provide_runtime
-[ "$level" = run ] || tool tools github.com/versity/versitygw/cmd/versitygw "$TOOLS/bin/versitygw"
+[[ $programs != core && $programs != test ]] || tool tools github.com/versity/versitygw/cmd/versitygw "$TOOLS/bin/versitygw"
 
 if [ "$level" = bench ]; then # the peers of bench/sandbox
 	gvisor_go stock_gvisor "$TOOLS/peers"
@@ -236,22 +238,24 @@ fi
 [ "$level" != bench ] || quiet "images and packages of the Harbor job" "$ROOT/scripts/job-packages.sh" # for bench/e2b
 [ "$level" != bench ] || "$0" docker-clients # for bench/docker and bench/e2b
 [ "$level" != bench ] || provide_docker_harnesses swe-bench # for bench/docker
-[ "$level" = run ] || modules test/e2b e2b
+[ $programs != test ] || modules test/e2b e2b
 [ "$level" = run ] || provide_python_sdk
-[ "$level" = run ] || provide_cube_sdk
+[ $programs != test ] || provide_cube_sdk
 [ "$level" = run ] || provide_sdk_packages
+[[ $level != core && $level != test ]] || provide_docker_py
 [[ $level != test && $level != check ]] || python_packages examples/openapi/requirements.txt openapi-python openapi-python-client
 [ "$level" != test ] || provide_provider_sdks
 [ "$level" != test ] || provide_chart_tools
 [[ $level != test && $level != bench ]] || provide_traefik
-[ "$level" = run ] || modules test/control control
-[ "$level" = run ] || modules test/mcp mcp
+[ $programs != test ] || modules test/control control
+[ $programs != test ] || modules test/mcp mcp
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
 [[ $level != test && $level != bench ]] || quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
 [ "$level" != test ] || quiet "known agents" "$ROOT/scripts/agents.sh"
 if [ "$level" = check ]; then
 	provide_python_checks
 	provide_site_generator
+	provide_promtool
 	tool tools github.com/golangci/golangci-lint/v2/cmd/golangci-lint "$TOOLS/bin/golangci-lint"
 	gvisor_go tool tools golang.org/x/vuln/cmd/govulncheck "$TOOLS/bin/govulncheck" # it cannot parse a newer Go than its own
 	tool tools mvdan.cc/gofumpt "$TOOLS/bin/gofumpt"

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Runs tests, which start their own servers. RACE=1 adds the race detector.
 #   test.sh quick                         runs the end-to-end test of test/smoke and the unit tests, for `make test`
+#   test.sh core                          runs the integration tests that a change must pass, for `make test-core`
 #   test.sh integration                   runs the packages that have integration tests, for `make test-integration`
 #   test.sh PACKAGE... [GO-TEST-FLAG...]  runs the unit and integration tests of these packages
 . "$(dirname "$0")/lib.sh"
-if [[ $* != quick && $* != integration && " $*" != *" ."* && $* != *github.com/* ]]; then
+if [[ ! $* =~ ^(quick|core|integration)$ && " $*" != *" ."* && $* != *github.com/* ]]; then
 	die "name packages such as ./internal/master, or one of the groups:"$'\n'"$(sed -n 's/^#   /  /p' "$0")"
 fi
 isolate_tests "$@"
@@ -69,7 +70,7 @@ select_packages() {
 
 run=plain_test
 [ "${RACE:-}" != 1 ] || run=race_test
-if [[ $* != quick && $* != integration ]]; then
+if [[ ! $* =~ ^(quick|core|integration)$ ]]; then
 	$run "$@"
 	finish
 fi
@@ -84,6 +85,14 @@ if [ "$1" = quick ]; then
 	say "running the unit tests of ${#packages[@]} packages with TEST_SEED=${TEST_SEED:-1}"
 	$run -short "${packages[@]}"
 	[ $status != 0 ] || say "all tests passed in $SECONDS s; make test-integration runs the slower ones"
+	finish
+fi
+
+if [ "$1" = core ]; then
+	# These may need only what `scripts/setup.sh core` installs.
+	packages=(./internal/master ./test/combined ./internal/{sandboxes/cubelet,store,sandboxes/cubelet/runsc,sandboxes/guest} ./test/clients)
+	say "testing ${#packages[@]} packages with TEST_SEED=${TEST_SEED:-1}; make test-integration tests the others"
+	$run "${packages[@]}"
 	finish
 fi
 

@@ -1,7 +1,7 @@
 // Package tier lets a test declare which make target runs it.
 //
 //	make test              every test that declares nothing (go test -short), and those of test/smoke
-//	make test-integration  tests that call Integration (go test)
+//	make test-integration  tests that call Integration (go test); make test-core runs a few of their packages
 //	make test-slice        tests that call Slice, Size or Sample (TEST_TIER=slice)
 //	make test-long         those, and tests that call Long (TEST_TIER=long)
 //
