@@ -310,14 +310,18 @@ func TestSecretsSavedByAnEditor(t *testing.T) {
 		if err == nil {
 			err = os.MkdirAll(filepath.Join(d.Path, "secrets"), 0o700)
 		}
-		for _, file := range []string{"api-key", "encryption-key"} {
+		for _, file := range []string{"api-key", "callback-token", "encryption-key"} {
 			err = errors.Join(err, os.WriteFile(filepath.Join(d.Path, "secrets", file), []byte(text), 0o600))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if auth, err := d.Secrets(config.Auth{}); err != nil || auth.APIKey != "e2b_0123456789abcdef" {
+		auth, err := d.Secrets(config.Auth{})
+		if err != nil || auth.APIKey != "e2b_0123456789abcdef" {
 			t.Errorf("%s: the API key is %q, %v", name, auth.APIKey.Reveal(), err)
+		}
+		if auth.CallbackToken.Reveal() != strings.TrimSpace(text) {
+			t.Errorf("%s: the callback token changed", name)
 		}
 		// Stored data may be encrypted with exactly these bytes.
 		key, err := d.EncryptionKey()

@@ -1,53 +1,24 @@
-// Package textfile is the one reader of the files and the standard input that people type or save. It
-// accepts every Unicode encoding, and changes nothing in a plain UTF-8 file. It imports only the standard library, because
-// the guest and the public client use it.
+// Package textfile reads the files and the standard input that people type or save. It accepts UTF-8, and
+// UTF-16 with a byte order mark. It changes nothing in a plain UTF-8 file.
 package textfile
 
 import (
-	"bufio"
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"os"
 	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // BOM is the byte order mark in UTF-8. One remains inside a text that was joined from several files.
 const BOM = "\ufeff"
 
-// NewReader returns r as UTF-8 without a byte order mark. It converts UTF-16 and UTF-32, and passes any
-// other bytes on unchanged. It reads nothing before the first Read, and a short line does not make it wait.
-func NewReader(r io.Reader) io.Reader { return &reader{raw: r} }
-
-type reader struct{ raw, decoded io.Reader }
-
-func (r *reader) Read(p []byte) (int, error) {
-	if r.decoded == nil {
-		in := bufio.NewReader(r.raw)
-		if _, err := in.Peek(1); err != nil { // a terminal does not repeat its EOF
-			return 0, err
-		}
-		r.decoded = decoder(in)
-	}
-	return r.decoded.Read(p)
-}
-
-func decoder(in *bufio.Reader) io.Reader {
-	if head, _ := in.Peek(in.Buffered()); string(head) == "\n" {
-		return in
-	}
-	head, _ := in.Peek(2) // the next read repeats a persistent error
-	if len(head) == 2 && (head[0] == 0 || head[1] == 0 || head[0] >= BOM[0]) {
-		head, _ = in.Peek(4)
-	}
-	if e := encodingOf(head); e != nil {
-		return &wideReader{wideForm: *e, in: in}
-	}
-	if bytes.HasPrefix(head, []byte(BOM)) {
-		_, _ = in.Discard(len(BOM)) // these bytes are buffered
-	}
-	return in
+// NewReader returns r as UTF-8 without a byte order mark. Bytes that do not start with such a mark pass
+// unchanged. The first Read waits for three bytes, so the reader does not suit a conversation.
+func NewReader(r io.Reader) io.Reader {
+	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
 }
 
 // Decode is NewReader for text in memory.
@@ -62,37 +33,15 @@ func Encoding(raw string) string {
 	switch {
 	case strings.HasPrefix(raw, BOM):
 		return "starts with a byte order mark"
-	case encodingOf([]byte(raw[:min(len(raw), 4)])) != nil:
-		return "is UTF-16 or UTF-32"
+	case Decode(raw) != raw:
+		return "is UTF-16"
 	}
 	return ""
 }
 
-// encodingOf recognizes a wide encoding by its byte order mark, or by the zero
-// bytes of two leading ASCII characters. It returns nil for anything else.
-func encodingOf(head []byte) *wideForm {
-	has := func(mark string) bool { return bytes.HasPrefix(head, []byte(mark)) }
-	zeros := func(a, b int) bool {
-		return len(head) == 4 && head[a] == 0 && head[b] == 0 && bytes.Count(head, []byte{0}) == 2
-	}
-	switch {
-	case has("\xff\xfe\x00\x00"):
-		return &wideForm{4, binary.LittleEndian}
-	case has("\x00\x00\xfe\xff"):
-		return &wideForm{4, binary.BigEndian}
-	case has("\xff\xfe"), zeros(1, 3):
-		return &wideForm{2, binary.LittleEndian}
-	case has("\xfe\xff"), zeros(0, 2):
-		return &wideForm{2, binary.BigEndian}
-	}
-	return nil
-}
-
 // ReadAll reads r through NewReader. It fails if the decoded text exceeds limit bytes.
-func ReadAll(r io.Reader, limit int) ([]byte, error) { return readLimited(NewReader(r), limit) }
-
-func readLimited(r io.Reader, limit int) ([]byte, error) {
-	text, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+func ReadAll(r io.Reader, limit int) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(NewReader(r), int64(limit)+1))
 	if err != nil {
 		return nil, err
 	}
@@ -106,15 +55,13 @@ func readLimited(r io.Reader, limit int) ([]byte, error) {
 const maxFile = 16 << 20
 
 // ReadFile is ReadAll for a settings, key or certificate file.
-func ReadFile(path string) ([]byte, error) { return readFile(path, NewReader) }
-
-func readFile(path string, decode func(io.Reader) io.Reader) ([]byte, error) {
+func ReadFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := readLimited(decode(f), maxFile)
+	text, err := ReadAll(f, maxFile)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

@@ -1,10 +1,8 @@
 package textfile
 
 import (
-	"bufio"
 	"encoding/binary"
 	"encoding/pem"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,16 +18,11 @@ func wide(order binary.AppendByteOrder, s string) string {
 	return string(b)
 }
 
-func TestReadAllDecodesEveryUnicodeEncoding(t *testing.T) {
+func TestReadAllFollowsTheByteOrderMark(t *testing.T) {
 	const text = "name: Café 🐎\n"
-	var utf32 []byte
-	for _, r := range BOM + text {
-		utf32 = binary.LittleEndian.AppendUint32(utf32, uint32(r))
-	}
 	for name, file := range map[string]string{
-		"UTF-8": text, "UTF-8 with BOM": BOM + text, "UTF-32": string(utf32),
-		"UTF-16LE": wide(binary.LittleEndian, BOM+text), "UTF-16LE without BOM": wide(binary.LittleEndian, text),
-		"UTF-16BE": wide(binary.BigEndian, BOM+text), "UTF-16BE without BOM": wide(binary.BigEndian, text),
+		"UTF-8": text, "UTF-8 with BOM": BOM + text,
+		"UTF-16LE": wide(binary.LittleEndian, BOM+text), "UTF-16BE": wide(binary.BigEndian, BOM+text),
 	} {
 		if got, err := ReadAll(strings.NewReader(file), len(text)); err != nil || string(got) != text {
 			t.Errorf("%s: %q, %v", name, got, err)
@@ -44,34 +37,9 @@ func TestReadAllDecodesEveryUnicodeEncoding(t *testing.T) {
 }
 
 func TestOtherBytesAreUnchanged(t *testing.T) {
-	for _, raw := range []string{"", "a", "\x00", "a\x00", "\xef\xbb", "caf\xe9\r\n", "a" + BOM, "\x00\x00\x00\x00", "\xff\x01\x02\x03"} {
+	for _, raw := range []string{"", "a", "\x00", "a\x00b\x00", "\xef\xbb", "caf\xe9\r\n", "a" + BOM, "\x00\x00\x00\x00", "\xff\x01\x02\x03"} {
 		if got := Decode(raw); got != raw {
 			t.Errorf("%q became %q", raw, got)
-		}
-	}
-}
-
-// oneRead fails the test if it is read again, which on a terminal would block.
-type oneRead struct {
-	t    *testing.T
-	text string
-}
-
-func (r *oneRead) Read(p []byte) (int, error) {
-	if r.text == "" {
-		r.t.Error("the reader waited for more input")
-		return 0, io.EOF
-	}
-	n := copy(p, r.text)
-	r.text = r.text[n:]
-	return n, nil
-}
-
-func TestShortLineIsReadWithoutWaiting(t *testing.T) {
-	NewReader(&oneRead{t, ""})
-	for _, typed := range []string{"y\n", BOM + "y\n", wide(binary.LittleEndian, BOM+"y\n")} {
-		if line, err := bufio.NewReader(NewReader(&oneRead{t, typed})).ReadString('\n'); line != "y\n" {
-			t.Errorf("%q: got %q, %v", typed, line, err)
 		}
 	}
 }
@@ -84,7 +52,6 @@ func TestReadPEMFindsEveryBlockOfJoinedFiles(t *testing.T) {
 		return map[string]string{
 			"plain": s, "BOM": BOM + s, "CRLF": strings.ReplaceAll(s, "\n", "\r\n"), "CR": strings.ReplaceAll(s, "\n", "\r"),
 			"no final line break": strings.TrimSpace(s), "comment": "# Café\n" + s,
-			"UTF-16LE": wide(binary.LittleEndian, BOM+s), "UTF-16BE": wide(binary.BigEndian, BOM+s),
 		}
 	}
 	file := filepath.Join(t.TempDir(), "bundle.pem")

@@ -81,7 +81,7 @@ func (s session) readMessage(ctx context.Context, what string, args []string, li
 	return text, cli.RequireUTF8("the "+what, text)
 }
 
-// lineReader reads the messages of an interactive run.
+// lineReader reads the messages of an interactive run, which must be UTF-8. A decoder would hold back a first line as short as "y".
 type lineReader struct {
 	lines    *bufio.Scanner
 	screen   *screen
@@ -89,7 +89,7 @@ type lineReader struct {
 }
 
 func newLineReader(s session) *lineReader {
-	r := &lineReader{lines: bufio.NewScanner(textfile.NewReader(s.Stdin)), screen: s.screen, terminal: cli.IsTerminal(s.Stdin)}
+	r := &lineReader{lines: bufio.NewScanner(s.Stdin), screen: s.screen, terminal: cli.IsTerminal(s.Stdin)}
 	r.lines.Buffer(nil, maxMessage)
 	return r
 }
@@ -108,7 +108,7 @@ func (r *lineReader) next(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if line := r.lines.Text(); !more || strings.TrimSpace(line) != "" {
+		if line := strings.TrimPrefix(r.lines.Text(), textfile.BOM); !more || strings.TrimSpace(line) != "" {
 			return line, r.lines.Err()
 		}
 	}
