@@ -16,6 +16,7 @@ import (
 	"os"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/compression"
 	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
 )
 
@@ -157,14 +158,14 @@ func spool(body io.Reader) (archive *io.SectionReader, discard func(), err error
 
 func decompress(body io.Reader) (io.Reader, error) {
 	r := bufio.NewReader(body)
-	magic, _ := r.Peek(10) // a later read reports the error
-	switch {
-	case bytes.HasPrefix(magic, []byte("\x1f\x8b")):
+	switch compression.Peek(r) {
+	case compression.None:
+		return r, nil
+	case compression.Gzip:
 		return gzip.NewReader(r)
-	case bytes.HasPrefix(magic, []byte("BZh")) && bytes.HasSuffix(magic, []byte("1AY&SY")):
+	case compression.Bzip2:
 		return bzip2.NewReader(r), nil
-	case bytes.HasPrefix(magic, []byte("\xfd7zXZ\x00")), bytes.HasPrefix(magic, []byte("\x28\xb5\x2f\xfd")):
+	default:
 		return nil, refuse("archives in xz or zstd", "use gzip, bzip2 or no compression")
 	}
-	return r, nil
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/compression"
 )
 
 const (
-	zstdMagic = "\x28\xb5\x2f\xfd"
 	maxWindow = 32 << 20 // bounds the decoder's memory
 	// System calls are expensive under gVisor, so reads and writes are large.
 	bufferSize = 1 << 20
@@ -29,7 +29,7 @@ const (
 func Unpack(r io.Reader, dir string) (*Manifest, error) {
 	buffered := bufio.NewReaderSize(r, bufferSize)
 	r = buffered
-	if magic, _ := buffered.Peek(len(zstdMagic)); string(magic) == zstdMagic {
+	if compression.Peek(buffered) == compression.Zstd {
 		z, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow), zstd.WithDecoderLowmem(false))
 		if err != nil {
 			return nil, err

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/buildcontext"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/jsonc"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/compression"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/source"
@@ -300,7 +301,8 @@ func (s *resolver) pull(ctx context.Context, p *featurePackage) ([]byte, error) 
 // unpacked size exceeds limit.
 func scanFeature(archive io.Reader, limit int64) (text []byte, size int64, err error) {
 	buffered := bufio.NewReader(archive)
-	if archive = buffered; isGzip(buffered) {
+	archive = buffered
+	if compression.Peek(buffered) == compression.Gzip {
 		if archive, err = gzip.NewReader(buffered); err != nil {
 			return nil, 0, err
 		}
@@ -324,11 +326,6 @@ func scanFeature(archive io.Reader, limit int64) (text []byte, size int64, err e
 			}
 		}
 	}
-}
-
-func isGzip(r *bufio.Reader) bool {
-	magic, _ := r.Peek(2) // the next read repeats an error
-	return string(magic) == "\x1f\x8b"
 }
 
 var dockerfileQuoting = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "${containerEnv:", "${")

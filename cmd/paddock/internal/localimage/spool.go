@@ -11,11 +11,10 @@ import (
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/compression"
 	"github.com/paddock-dev/paddock/internal/platform/localfs"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/source"
 )
-
-var gzipMagic = []byte{0x1f, 0x8b}
 
 // spoolIfNeeded copies an archive that can only be read in order to a temporary file, because
 // docker save writes the manifest last. It returns nil for a file that can be read in place.
@@ -36,8 +35,9 @@ func spoolIfNeeded(ctx context.Context, a *cli.App, path string) (*os.File, erro
 			return nil, fault.Wrap(fault.ImageDenied, err, "archive")
 		}
 		defer f.Close()
-		magic := make([]byte, len(gzipMagic))
-		if _, _ = f.ReadAt(magic, 0); info.Mode().IsRegular() && !bytes.Equal(magic, gzipMagic) { // a short file is no gzip file
+		head := make([]byte, compression.HeadSize)
+		_, _ = f.ReadAt(head, 0) // a short file is no gzip file
+		if info.Mode().IsRegular() && compression.Detect(head) != compression.Gzip {
 			return nil, nil
 		}
 		return spool(f, path)
@@ -47,7 +47,7 @@ func spoolIfNeeded(ctx context.Context, a *cli.App, path string) (*os.File, erro
 // spool returns a file without a name that holds the tar archive in r, decompressed.
 func spool(r io.Reader, what string) (_ *os.File, err error) {
 	in := bufio.NewReader(r)
-	if magic, _ := in.Peek(len(gzipMagic)); bytes.Equal(magic, gzipMagic) {
+	if compression.Peek(in) == compression.Gzip {
 		plain, err := gzip.NewReader(in)
 		if err != nil {
 			return nil, notAnArchive(what, "is not valid gzip data")

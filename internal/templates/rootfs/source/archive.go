@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/compression"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
 
@@ -118,13 +119,13 @@ func (a *archive) scan(ctx context.Context) error {
 
 // rejectCompressed rejects a compressed archive, which does not allow random access.
 func rejectCompressed(r io.ReaderAt) error {
-	b := make([]byte, 10)
+	b := make([]byte, compression.HeadSize)
 	if _, err := r.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	if _, name, _ := detectCompression(b); name != "plain" {
+	if c := compression.Detect(b); c != None {
 		return &fault.Error{
-			Code: fault.ImageInvalid, Message: "the archive is compressed with " + name,
+			Code: fault.ImageInvalid, Message: "the archive is compressed with " + c.String(),
 			Remedy: "decompress the file first; its layers may stay compressed",
 		}
 	}
@@ -338,15 +339,15 @@ func (a *archive) layer(ctx context.Context, name, diffID string) (descriptor, e
 		return descriptor{}, err
 	}
 	section := io.NewSectionReader(a.file, m.offset, m.size)
-	magic := make([]byte, 10)
+	magic := make([]byte, compression.HeadSize)
 	if n, err := section.ReadAt(magic, 0); err != nil && !errors.Is(err, io.EOF) {
 		return descriptor{}, err
 	} else {
 		magic = magic[:n]
 	}
-	c, compressed, known := detectCompression(magic)
-	if !known {
-		return descriptor{}, fault.New(fault.LayerMediaType, "unsupported compression %s", compressed)
+	c := compression.Detect(magic)
+	if c != None && c != Gzip && c != Zstd {
+		return descriptor{}, fault.New(fault.LayerMediaType, "unsupported compression %s", c)
 	}
 	d := descriptor{size: m.size, digest: diffID, mediaType: "application/vnd.oci.image.layer.v1.tar"}
 	if c != None {

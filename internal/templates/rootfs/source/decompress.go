@@ -2,13 +2,13 @@ package source
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"io"
 
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/compression"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/inflate"
 )
 
@@ -58,13 +58,12 @@ type decompressor struct {
 }
 
 func (d *decompressor) start(c Compression) error {
-	magic, err := d.buffered.Peek(10)
+	magic, err := d.buffered.Peek(compression.HeadSize)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	detected, name, known := detectCompression(magic)
-	if !known || detected != c {
-		return fault.New(fault.LayerMediaType, "the media type specifies %s compression, but the data is %s", c, name)
+	if detected := compression.Detect(magic); detected != c {
+		return fault.New(fault.LayerMediaType, "the media type specifies the compression %s, but the data has %s", c, detected)
 	}
 	switch c {
 	case Gzip:
@@ -178,6 +177,3 @@ func (m *gzipReader) Read(p []byte) (int, error) {
 		}
 	}
 }
-
-// isZstdMagic reports whether b is the magic number of a zstd frame.
-func isZstdMagic(b []byte) bool { return bytes.Equal(b, []byte("\x28\xb5\x2f\xfd")) }

@@ -125,16 +125,16 @@ func TestDecompressErrors(t *testing.T) {
 		want    *fault.Code
 		message string
 	}{
-		{"plain for gzip", a, source.Gzip, fault.LayerMediaType, "the data is plain"},
-		{"plain for zstd", a, source.Zstd, fault.LayerMediaType, "the data is plain"},
-		{"zstd for gzip", z, source.Gzip, fault.LayerMediaType, "the data is zstd"},
-		{"gzip for zstd", g, source.Zstd, fault.LayerMediaType, "the data is gzip"},
-		{"gzip for plain", g, source.None, fault.LayerMediaType, "the data is gzip"},
-		{"zstd for plain", z, source.None, fault.LayerMediaType, "the data is zstd"},
-		{"xz for plain", []byte("\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46"), source.None, fault.LayerMediaType, "the data is xz"},
-		{"bzip2 for gzip", []byte("BZh91AY&SYxx"), source.Gzip, fault.LayerMediaType, "the data is bzip2"},
-		{"nothing for gzip", nil, source.Gzip, fault.LayerMediaType, "plain"},
-		{"half a magic", g[:1], source.Gzip, fault.LayerMediaType, "plain"},
+		{"plain for gzip", a, source.Gzip, fault.LayerMediaType, "the data has none"},
+		{"plain for zstd", a, source.Zstd, fault.LayerMediaType, "the data has none"},
+		{"zstd for gzip", z, source.Gzip, fault.LayerMediaType, "the data has zstd"},
+		{"gzip for zstd", g, source.Zstd, fault.LayerMediaType, "the data has gzip"},
+		{"gzip for plain", g, source.None, fault.LayerMediaType, "the data has gzip"},
+		{"zstd for plain", z, source.None, fault.LayerMediaType, "the data has zstd"},
+		{"xz for plain", []byte("\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46"), source.None, fault.LayerMediaType, "the data has xz"},
+		{"bzip2 for gzip", []byte("BZh91AY&SYxx"), source.Gzip, fault.LayerMediaType, "the data has bzip2"},
+		{"nothing for gzip", nil, source.Gzip, fault.LayerMediaType, "has none"},
+		{"half a magic", g[:1], source.Gzip, fault.LayerMediaType, "has none"},
 
 		{"half a gzip header", g[:5], source.Gzip, fault.LayerArchive, "truncated"},
 		{"half a gzip stream", g[:len(g)/2], source.Gzip, fault.LayerArchive, "truncated"},

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/compression"
 )
 
 // frameReader feeds zstd frames to a decoder and tracks their boundaries. On its own, the decoder treats up
@@ -73,10 +74,10 @@ func (f *frameReader) frame() error {
 	switch {
 	case len(b) == 0:
 		return io.EOF
-	case isSkippable(b):
-		return f.skip()
-	case len(b) < 4 || !isZstdMagic(b[:4]):
+	case compression.Detect(b) != Zstd:
 		return fault.New(fault.LayerTrailingBytes, "trailing data after the zstd stream")
+	case b[0]&0xf0 == 0x50: // the first byte of a skippable frame
+		return f.skip()
 	case len(b) < 6:
 		return errTruncated
 	}

@@ -5,21 +5,18 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/compression"
 )
 
 // Compression is the compression format of a layer.
-type Compression uint8
+type Compression = compression.Format
 
-// Supported compression formats.
+// The formats that a layer may have.
 const (
-	None Compression = iota
-	Gzip
-	Zstd
+	None = compression.None
+	Gzip = compression.Gzip
+	Zstd = compression.Zstd
 )
-
-func (c Compression) String() string {
-	return [...]string{"none", "gzip", "zstd"}[min(c, Zstd)]
-}
 
 // Docker and OCI media types.
 const (
@@ -83,38 +80,4 @@ func servedType(header string) string {
 		return ""
 	}
 	return t
-}
-
-// detectCompression identifies the compression from a layer's first bytes. ok is false if it is
-// unsupported.
-func detectCompression(b []byte) (c Compression, name string, ok bool) {
-	for _, m := range []struct {
-		magic, name string
-		c           Compression
-		ok          bool
-	}{
-		{"\x1f\x8b", "gzip", Gzip, true},
-		{"\x28\xb5\x2f\xfd", "zstd", Zstd, true},
-		{"\xfd7zXZ\x00", "xz", None, false},
-		{"BZh", "bzip2", None, false},
-	} {
-		// An uncompressed tar starts with a file name, which could begin with "BZh".
-		if strings.HasPrefix(string(b), m.magic) && (m.name != "bzip2" || isBzip2(b)) {
-			return m.c, m.name, m.ok
-		}
-	}
-	if isSkippable(b) {
-		return Zstd, "zstd", true
-	}
-	return None, "plain", true
-}
-
-// isBzip2 checks for the block magic that follows the bzip2 level byte.
-func isBzip2(b []byte) bool {
-	return len(b) >= 10 && string(b[4:10]) == "1AY&SY"
-}
-
-// isSkippable reports whether b starts a skippable frame, which may come first in a zstd stream.
-func isSkippable(b []byte) bool {
-	return len(b) >= 4 && b[0]&0xf0 == 0x50 && string(b[1:4]) == "\x2a\x4d\x18"
 }

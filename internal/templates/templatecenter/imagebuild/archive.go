@@ -16,6 +16,7 @@ import (
 	"github.com/therootcompany/xz"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/compression"
 	"github.com/paddock-dev/paddock/internal/platform/paxattr"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/source"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/tarfile"
@@ -97,19 +98,17 @@ func (t *tree) apply(e *tarfile.Entry, blob *os.File, offset int64, kind archive
 // decompress returns the data of r, which may be compressed in any format that ADD knows.
 func (b *builder) decompress(r io.Reader) (io.ReadCloser, error) {
 	in := bufio.NewReader(r)
-	head, _ := in.Peek(10) // an error appears again in the next read
-	switch {
-	case bytes.HasPrefix(head, []byte("\x1f\x8b\x08")):
-		return source.Decompress(in, source.Gzip, b.Limits.Source)
-	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
-		return source.Decompress(in, source.Zstd, b.Limits.Source)
-	case bytes.HasPrefix(head, []byte("BZh")) && bytes.HasSuffix(head, []byte("1AY&SY")):
+	switch format := compression.Peek(in); format {
+	case compression.Gzip, compression.Zstd:
+		return source.Decompress(in, format, b.Limits.Source)
+	case compression.Bzip2:
 		return io.NopCloser(bzip2.NewReader(in)), nil
-	case bytes.HasPrefix(head, []byte("\xfd7zXZ\x00")):
+	case compression.XZ:
 		plain, err := xz.NewReader(in, xz.DefaultDictMax)
 		return io.NopCloser(plain), err
+	default:
+		return io.NopCloser(in), nil
 	}
-	return io.NopCloser(in), nil
 }
 
 // unpack returns the tree of a file that is a tar archive, or nil for any other file.
