@@ -3,8 +3,12 @@ package source
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -14,57 +18,25 @@ import (
 // scanner and a runtime could see different images. It therefore rejects duplicate keys, and keys that
 // differ from a known key only in case.
 func parseObject(what string, raw []byte, known ...string) (map[string]json.RawMessage, error) {
-	dec := json.NewDecoder(bytes.NewReader(raw))
-	syntaxError := func(err error) error {
-		if errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
-		}
-		return fault.Wrap(fault.ImageInvalid, err, "its %s is not a JSON object", what)
-	}
-	switch t, err := dec.Token(); {
-	case err != nil:
-		return nil, syntaxError(err)
-	case t != json.Delim('{'):
+	var members map[string]json.RawMessage
+	dec := jsontext.NewDecoder(bytes.NewReader(raw), jsontext.AllowInvalidUTF8(true))
+	switch err := jsonv2.UnmarshalDecode(dec, &members); {
+	case errors.Is(err, jsontext.ErrDuplicateName):
+		return nil, fault.New(fault.ManifestAmbiguous, "its %s has a duplicate key: %.300s", what, err)
+	case err != nil || members == nil:
 		return nil, fault.New(fault.ImageInvalid, "its %s is not a JSON object", what)
 	}
-	members := map[string]json.RawMessage{}
-	for dec.More() {
-		t, err := dec.Token()
-		if err != nil {
-			return nil, syntaxError(err)
-		}
-		name, ok := t.(string)
-		if !ok {
-			return nil, syntaxError(io.ErrUnexpectedEOF)
-		}
-		if err := checkKey(what, name, members, known); err != nil {
-			return nil, err
-		}
-		var decodeField json.RawMessage
-		if err := dec.Decode(&decodeField); err != nil {
-			return nil, syntaxError(err)
-		}
-		members[name] = decodeField
-	}
-	if _, err := dec.Token(); err != nil {
-		return nil, syntaxError(err)
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
+	if _, err := dec.ReadToken(); !errors.Is(err, io.EOF) {
 		return nil, fault.New(fault.ManifestAmbiguous, "its %s has trailing data", what)
 	}
-	return members, nil
-}
-
-func checkKey(what, name string, members map[string]json.RawMessage, known []string) error {
-	if _, duplicate := members[name]; duplicate {
-		return fault.New(fault.ManifestAmbiguous, "its %s has the duplicate key %.200q", what, name)
-	}
-	for _, k := range known {
-		if name != k && strings.EqualFold(name, k) {
-			return fault.New(fault.ManifestAmbiguous, "its %s has key %.200q, which differs only in case from %q", what, name, k)
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		for _, k := range known {
+			if name != k && strings.EqualFold(name, k) {
+				return nil, fault.New(fault.ManifestAmbiguous, "its %s has key %.200q, which differs only in case from %q", what, name, k)
+			}
 		}
 	}
-	return nil
+	return members, nil
 }
 
 // decodeField decodes one field. A missing or null field yields the zero value.
