@@ -4,8 +4,7 @@ import (
 	"context"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -38,13 +37,13 @@ func newFixture(ctx context.Context, database *store.Store) *fixture {
 
 func do[A any](ctx context.Context, f *fixture, call cloud.Call[A]) (A, error) {
 	from := f.from
-	from.Submission = uuid.NewString()
+	from.Submission = uuid.New().String()
 	return cloud.Do(ctx, f.Store, from, call)
 }
 
 func ask[A any](ctx context.Context, f *fixture, req cloud.Request[A]) (A, error) {
 	by := f.user
-	by.Key = uuid.NewString()
+	by.Key = uuid.New().String()
 	return cloud.DoRequest(ctx, f.Store, by, req)
 }
 
@@ -98,7 +97,7 @@ func (c *cloning) write(ctx context.Context, f *fixture) error {
 }
 
 func (c *cloning) dispatch(ctx context.Context, f *fixture) error {
-	c.pending = workspace.ExecutionID(uuid.NewString())
+	c.pending = workspace.ExecutionID(uuid.New().String())
 	_, err := do(ctx, f, cloud.RecordDispatch{Dispatch: workspace.Dispatch{ID: c.pending, Owner: workspace.OwnerID(c.op.ID), NodeID: c.node.NodeID, Input: cloneInput}})
 	return err
 }

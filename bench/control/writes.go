@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/bench/workload"
@@ -47,7 +46,7 @@ func commit(ctx context.Context, database *store.Store, fence *lease.Fence) erro
 		if fence != nil {
 			rev, args = tx.Fence(*fence)
 		}
-		return tx.ExecAll(ctx, 1, `INSERT INTO receipt (rev, id, body) VALUES (`+rev+`, ?, ?)`, append(args, uuid.NewString(), make([]byte, rowBytes))...)
+		return tx.ExecAll(ctx, 1, `INSERT INTO receipt (rev, id, body) VALUES (`+rev+`, ?, ?)`, append(args, uuid.New().String(), make([]byte, rowBytes))...)
 	})
 }
 

@@ -5,10 +5,9 @@ package tenant
 import (
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/nameuuid"
 )
 
 // ID identifies a tenant. It is a UUID in canonical form.
@@ -52,7 +51,7 @@ func IDOf(name string) ID {
 	if IsID(name) {
 		return ID(name)
 	}
-	return ID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("paddock:tenant:"+name)).String())
+	return ID(nameuuid.New(nameuuid.URL, "paddock:tenant:"+name).String())
 }
 
 // CheckSlug rejects text that cannot name a tenant.

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
@@ -112,7 +112,7 @@ func (l *load) claim(epoch int64) *pb.Operation {
 }
 
 func (l *load) provision(epoch int64) site {
-	ctx, p, op := l.as(epoch), l.createProject(uuid.NewString()), l.claim(epoch)
+	ctx, p, op := l.as(epoch), l.createProject(uuid.New().String()), l.claim(epoch)
 	planned, err := l.PlanEffect(ctx, &pb.PlanEffectRequest{
 		Epoch: epoch, OperationId: op.GetId(), Version: op.GetVersion(), Kind: pb.EffectKind_EFFECT_KIND_SANDBOX_ENSURE, WorkspaceId: p.Workspace.ID,
 	})
@@ -146,7 +146,7 @@ func (s site) registration(epoch int64) *pb.RegisterNodeRequest {
 // round dispatches a clone and ends it. If that is refused, it clears what may be
 // in the way: a silent Node, or the execution of a rival or of an abandoned call.
 func (l *load) round(writer int, epoch int64) {
-	ctx, s, id := l.as(epoch), l.sites[writer%len(l.sites)], uuid.NewString()
+	ctx, s, id := l.as(epoch), l.sites[writer%len(l.sites)], uuid.New().String()
 	_, doubt, err := submit(ctx, l, (*client).RecordDispatch, &pb.RecordDispatchRequest{
 		SubmissionId: id, Epoch: epoch, OperationId: s.operation, ExecutionId: id, NodeId: s.sandbox,
 		Input: &pb.ExecutionInput{Spec: &pb.ExecutionInput_Clone{Clone: &pb.CloneSpec{Repository: repository, Branch: "main"}}},
@@ -174,7 +174,7 @@ func (l *load) round(writer int, epoch int64) {
 func (l *load) end(s site, epoch int64, execution string) {
 	failed := &pb.ExecutionResult_CloneFailed{CloneFailed: &pb.CloneFailed{Reason: pb.CloneFailureReason_CLONE_FAILURE_REASON_INTERRUPTED}}
 	_, _, err := submit(l.as(epoch), l, (*client).TakeOverNodeEvent, &pb.TakeOverNodeEventRequest{
-		SubmissionId: uuid.NewString(), Epoch: epoch, OperationId: s.operation, ExecutionId: execution, Sequence: 1, Event: []byte("{}"),
+		SubmissionId: uuid.New().String(), Epoch: epoch, OperationId: s.operation, ExecutionId: execution, Sequence: 1, Event: []byte("{}"),
 		Result: &pb.ExecutionResult{Node: s.node(), Outcome: failed},
 	})
 	if err == nil {
@@ -190,7 +190,7 @@ func (l *load) heartbeat(s site, epoch int64) {
 	}
 	n := known.GetNode()
 	_, _, err = submit(l.as(epoch), l, (*client).ReportNodeStatus, &pb.ReportNodeStatusRequest{
-		SubmissionId: uuid.NewString(), Epoch: epoch, NodeInstanceId: n.GetId(), Version: n.GetVersion(),
+		SubmissionId: uuid.New().String(), Epoch: epoch, NodeInstanceId: n.GetId(), Version: n.GetVersion(),
 		Connection: pb.NodeConnection_NODE_CONNECTION_CONNECTED, Initialized: true,
 	}, fault.VersionConflict)
 	if err != nil {

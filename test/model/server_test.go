@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
@@ -74,7 +73,7 @@ func do[A any](x *exchange, call cloud.Call[A]) (a A) {
 
 func ask[A any](x *exchange, req cloud.Request[A]) (a A) {
 	if x.err == nil {
-		a, x.err = cloud.DoRequest(x.ctx, x.server, cloud.Caller{Tenant: tenant.IDOf("model"), User: "admin", Key: uuid.NewString()}, req)
+		a, x.err = cloud.DoRequest(x.ctx, x.server, cloud.Caller{Tenant: tenant.IDOf("model"), User: "admin", Key: uuid.New().String()}, req)
 	}
 	return a
 }

@@ -9,8 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -40,9 +39,9 @@ type buildOptions struct {
 func (o buildOptions) newID() (string, error) {
 	text, err := json.Marshal(o)
 	if string(text) == "{}" {
-		return uuid.NewString(), err
+		return uuid.New().String(), err
 	}
-	return uuid.NewString() + "." + base64.RawURLEncoding.EncodeToString(text), err
+	return uuid.New().String() + "." + base64.RawURLEncoding.EncodeToString(text), err
 }
 
 func (o buildOptions) check(alias string) error {

@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -96,7 +95,7 @@ func (c *call) buildFromImage() error {
 		return err
 	}
 	r := client.FromImageRequest{
-		RequestID: uuid.NewString(), SourceImageRef: in.Image, Alias: name{base: strings.ToLower(in.Name)}.alias(), Overrides: overrides,
+		RequestID: uuid.New().String(), SourceImageRef: in.Image, Alias: name{base: strings.ToLower(in.Name)}.alias(), Overrides: overrides,
 		RegistryUsername: in.RegistryUsername, RegistryPassword: in.RegistryPassword,
 		InstanceType: in.InstanceType, DistributionScope: in.Nodes, Distribution: c.cfg.Distribution,
 		WritableLayerSize: cmp.Or(in.WritableLayerSize, fmt.Sprintf("%dMi", c.cfg.BuildDiskMiB)),
@@ -123,7 +122,7 @@ func (c *call) rebuild() error {
 	if err != nil {
 		return err
 	}
-	redo, err := c.api.RedoTemplate(c.ctx, client.RedoRequest{RequestID: uuid.NewString(), TemplateID: n.template()})
+	redo, err := c.api.RedoTemplate(c.ctx, client.RedoRequest{RequestID: uuid.New().String(), TemplateID: n.template()})
 	if err != nil {
 		return orTemplateNotFound(n.base, err)
 	}

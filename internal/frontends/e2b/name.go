@@ -3,8 +3,7 @@ package e2b
 import (
 	"cmp"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
@@ -54,7 +53,10 @@ func (n name) isSnapshotID() bool { return sandbox.IsSnapshotID(n.base) }
 
 func (n name) canBeTemplate() bool { return !strings.HasPrefix(n.base, sandbox.SnapshotPrefix) }
 
-func (n name) mayNameBuild() bool { return uuid.Validate(n.tag) == nil }
+func (n name) mayNameBuild() bool {
+	_, err := uuid.Parse(n.tag)
+	return err == nil
+}
 
 // alias returns the base in the form of an alias, which has no underscores.
 func (n name) alias() string { return strings.ReplaceAll(n.base, "_", "-") }

@@ -7,10 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/google/uuid"
-
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/nameuuid"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -34,7 +33,7 @@ func (c *call) buildUUID(t client.Template) (string, error) {
 	} else if t.JobID != "" && !errors.Is(err, fault.JobNotFound) {
 		return "", err
 	}
-	return uuid.NewSHA1(uuid.NameSpaceOID, []byte(t.TemplateID)).String(), nil
+	return nameuuid.New(nameuuid.OID, t.TemplateID).String(), nil
 }
 
 // tagsOf returns the tags of a name other than the default.

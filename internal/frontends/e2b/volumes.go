@@ -4,8 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -31,7 +30,7 @@ func (c *call) createVolume() error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
-	in.Name = cmp.Or(in.Name, uuid.NewString())
+	in.Name = cmp.Or(in.Name, uuid.New().String())
 	// The master would return an existing volume of the same size, data included.
 	if _, err := c.api.GetVolume(c.ctx, in.Name); err == nil {
 		return fault.New(fault.AlreadyExists, "volume %s already exists", in.Name)

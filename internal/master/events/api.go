@@ -11,8 +11,7 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -54,7 +53,9 @@ func formatCursor(c eventdb.Cursor) string {
 func parseCursor(given string) (c eventdb.Cursor, err error) {
 	number, id, _ := strings.Cut(given, "_")
 	c.ID = id
-	if c.Seq, err = strconv.ParseInt(number, 10, 64); given != "0" && (err != nil || c.Seq < 1 || uuid.Validate(id) != nil) {
+	c.Seq, err = strconv.ParseInt(number, 10, 64)
+	_, idErr := uuid.Parse(id)
+	if given != "0" && (err != nil || c.Seq < 1 || idErr != nil) {
 		return c, fault.New(fault.InvalidInput, "after %.64q: not a cursor of events", given)
 	}
 	return c, nil

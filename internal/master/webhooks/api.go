@@ -8,8 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -182,7 +181,7 @@ func (svc *Service) serveCreate(r *http.Request, s client.WebhookSettings) (resp
 		generated = newSecret()
 		s.Secret = &generated
 	}
-	blank := eventdb.Webhook{ID: uuid.NewString(), Owner: auth.PrincipalOf(ctx).Tenant}
+	blank := eventdb.Webhook{ID: uuid.New().String(), Owner: auth.PrincipalOf(ctx).Tenant}
 	if blank.Sealed, err = svc.prepare(ctx, blank, s); err != nil {
 		return resp, err
 	}

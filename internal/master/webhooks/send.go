@@ -18,8 +18,7 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -63,7 +62,7 @@ func (svc *Service) sendAll(ctx context.Context, r round) ([]eventdb.Attempt, er
 	var requests sync.WaitGroup
 	for i, p := range r.pending {
 		a, e := &attempts[i], view(p.Event)
-		*a = eventdb.Attempt{ID: uuid.Must(uuid.NewV7()).String(), Event: p.Event, At: r.at, URL: r.hook.URL}
+		*a = eventdb.Attempt{ID: uuid.NewV7().String(), Event: p.Event, At: r.at, URL: r.hook.URL}
 		if secret == "" {
 			a.ErrorClass, a.Error = "signature_error", "the signing secret cannot be decrypted: set a new one"
 			continue

@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -49,7 +48,7 @@ func (svc *Service) serveTest(r *http.Request) (resp client.WebhookTestResponse,
 		if err := countTest(ctx, tx); err != nil {
 			return err
 		}
-		e := eventdb.Event{Cursor: eventdb.Cursor{ID: uuid.NewString()}, At: tx.Now, Owner: h.Owner, Type: client.EventWebhookTest, Subject: h.ID}
+		e := eventdb.Event{Cursor: eventdb.Cursor{ID: uuid.New().String()}, At: tx.Now, Owner: h.Owner, Type: client.EventWebhookTest, Subject: h.ID}
 		if hasE2BPayload(h) { // whose subject is a sandbox
 			e.E2BType, e.Subject = e.Type, ""
 		}

@@ -13,8 +13,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -149,7 +148,7 @@ func Publish(ctx context.Context, tx *store.Tx, operator tenant.ID, limit int) (
 			return 0, err
 		}
 		subject := e.Subject[:min(len(e.Subject), maxSubject)]
-		rows = append(rows, []any{body, head.Seq + int64(len(rows)) + 1, uuid.NewString(), e.At.UnixMicro(), e.Owner, e.Kind(), e.Type, e.E2BType, []byte(subject)})
+		rows = append(rows, []any{body, head.Seq + int64(len(rows)) + 1, uuid.New().String(), e.At.UnixMicro(), e.Owner, e.Kind(), e.Type, e.E2BType, []byte(subject)})
 	}
 	for batch := range store.Batches(rows, func(row []any) int { return len(row[0].([]byte)) }) {
 		values := strings.Repeat(", ("+store.Placeholders(len(batch[0]))+")", len(batch))[1:]

@@ -5,8 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/storetest"
@@ -80,7 +79,7 @@ func TestLiveObjectsIncludeProjectsAndWorkspaces(t *testing.T) {
 				t.Errorf("got %q, %v; want %q", got, err, want)
 			}
 		}
-		c := &workspace.Change{Now: tx.Now, NewID: uuid.NewString}
+		c := &workspace.Change{Now: tx.Now, NewID: func() string { return uuid.New().String() }}
 		_, _, err := workspace.NewProject(c, admin, workspace.ProjectSpec{Name: "p", Repository: "https://git.localhost/p", DefaultBranch: "main"})
 		must(t, err)
 		flushUnit(t, NewUnit(tx), c.Added...)

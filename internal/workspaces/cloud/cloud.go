@@ -19,8 +19,7 @@ import (
 	"reflect"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/installation"
@@ -157,7 +156,7 @@ func (t *txn) publish() {
 	}
 }
 
-func newID() string { return uuid.Must(uuid.NewV7()).String() } // crypto/rand never returns an error
+func newID() string { return uuid.NewV7().String() }
 
 // stage returns the writes that persist the call's changes.
 func (t *txn) stage(ctx context.Context) ([]workspacedb.Write, error) {

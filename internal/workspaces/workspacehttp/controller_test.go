@@ -2,8 +2,7 @@ package workspacehttp
 
 import (
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
@@ -100,7 +99,7 @@ func (r *rig) effect(s *cloud.Snapshot, w *workspace.Workspace, evidence workspa
 
 func (r *rig) dispatch(owner string, w workspace.ID, in workspace.Input) *workspace.Execution {
 	return control(r, cloud.RecordDispatch{Dispatch: workspace.Dispatch{
-		ID: workspace.ExecutionID(uuid.NewString()), Owner: workspace.OwnerID(owner), NodeID: nodeOf(w).NodeID, Input: in,
+		ID: workspace.ExecutionID(uuid.New().String()), Owner: workspace.OwnerID(owner), NodeID: nodeOf(w).NodeID, Input: in,
 	}})
 }
 

@@ -15,8 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -138,7 +138,7 @@ func (u user) send(method, path string, body any) reply {
 	}
 	req, w := httptest.NewRequestWithContext(t.Context(), method, u.base+path, bytes.NewReader(text)), httptest.NewRecorder()
 	if req.Header = u.header.Clone(); req.Header[headerKey] == nil {
-		req.Header.Set(headerKey, uuid.NewString())
+		req.Header.Set(headerKey, uuid.New().String())
 	}
 	u.rig.handler.ServeHTTP(w, req)
 	a := reply{ResponseRecorder: w, t: t, call: method + " " + path}

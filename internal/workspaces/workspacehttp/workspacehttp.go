@@ -13,8 +13,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/paddock-dev/paddock/api"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -76,7 +75,7 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 // ensureTenant makes the operator's key work without any setup, and keeps other
 // users from taking the name of its tenant.
 func ensureTenant(ctx context.Context, o Options) error {
-	caller := cloud.Caller{User: workspace.UserID(o.API.User), Key: uuid.NewString()}
+	caller := cloud.Caller{User: workspace.UserID(o.API.User), Key: uuid.New().String()}
 	_, err := cloud.DoRequest(ctx, o.Store, caller, cloud.CreateTenant{Name: o.API.Tenant, Slug: o.API.Tenant})
 	return ignore.Error(err, fault.AlreadyExists)
 }
