@@ -182,12 +182,14 @@ log: {level: loud}
 
 func TestMalformedFiles(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
-		"not YAML":      {"a: [", "paddock.yaml"},
-		"a list":        {"- a\n", ":1: the file: must be a mapping of keys to values"},
-		"two documents": {"log: {level: info}\n---\nlog: {level: debug}\n", "second document"},
-		"repeated key":  {"log: {level: info}\nlog: {level: debug}\n", "already defined"},
-		"not a list":    {"sso: {groups: {a: operator}}\n", "sso.groups: must be a list"},
-		"an alias":      {"data_dir: &a /x\nredis: {addr: *a}\n", "must be a single scalar value"},
+		"not YAML":         {"a: [", "paddock.yaml"},
+		"a list":           {"- a\n", ":1: the file: must be a mapping of keys to values"},
+		"two documents":    {"log: {level: info}\n---\nlog: {level: debug}\n", "second document"},
+		"repeated key":     {"log: {level: info}\nlog: {level: debug}\n", `:2: the key "log" is given twice`},
+		"repeated in JSON": {`{"data_dir": "/a", "data_dir": "/b"}`, `:1: the key "data_dir" is given twice`},
+		"base64":           {"data_dir: !!binary L2E=\n", "!!binary is not supported"},
+		"not a list":       {"sso: {groups: {a: operator}}\n", "sso.groups: must be a list"},
+		"an alias":         {"data_dir: &a /x\nredis: {addr: *a}\n", ":1: YAML anchors"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, err := config.Load(config.LoadOptions{File: file(t, c.text)})

@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/input"
 )
@@ -85,7 +83,7 @@ func quote(value string) string {
 // put sets a dotted key in a block mapping to value, which is YAML on one line.
 func put(text, key, value string) (string, error) {
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
-	node, parseErr := input.YAML([]byte(text)).Parse()
+	node, parseErr := input.Tree([]byte(text))
 	if parseErr != nil {
 		return "", parseErr
 	}
@@ -94,29 +92,23 @@ func put(text, key, value string) (string, error) {
 		lines = strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	}
 	from, to, column := len(lines), len(lines), 0 // the lines to replace, and their indentation
-	for {
-		mapping, _ := node.(*ast.MappingNode)
-		if mapping == nil {
-			break
-		}
-		if mapping.IsFlowStyle {
+	for node.Form == input.Map {
+		if node.Flow {
 			return "", errFlowStyle
 		}
-		column = indentation(lines[input.Line(mapping.Values[0].Key)-1])
-		i := slices.IndexFunc(mapping.Values, func(p *ast.MappingValueNode) bool {
-			return strings.HasPrefix(key+".", p.Key.GetToken().Value+".")
-		})
+		column = indentation(lines[node.Items[0].Line-1])
+		i := slices.IndexFunc(node.Items, func(entry *input.Node) bool { return strings.HasPrefix(key+".", entry.Key+".") })
 		if i < 0 {
 			break
 		}
-		pair := mapping.Values[i]
-		line := input.Line(pair.Key) - 1
+		node = node.Items[i]
+		line := node.Line - 1
 		to = endOfEntry(lines, line)
-		if pair.Key.GetToken().Value == key {
+		if node.Key == key {
 			return splice(lines, line, to, []string{strings.Repeat(" ", column) + key + ": " + value}), nil
 		}
-		from, column, node = to, column+2, pair.Value
-		key = strings.TrimPrefix(key, pair.Key.GetToken().Value+".")
+		from, column = to, column+2
+		key = strings.TrimPrefix(key, node.Key+".")
 	}
 	var added []string
 	for depth, name := range strings.Split(key, ".") {

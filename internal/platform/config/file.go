@@ -6,14 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"github.com/paddock-dev/paddock/internal/platform/input"
 	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
-// fileReader applies a YAML file to settings. It walks the syntax tree itself in order to report every
-// error with its line, instead of only the first.
+// fileReader applies a YAML file to settings. It reports every error with its line, instead of only the first.
 type fileReader struct {
 	path   string
 	fields map[string]field
@@ -47,52 +44,34 @@ func newFileReader(path string, fields []field, from sources) *fileReader {
 }
 
 func (r *fileReader) read(text []byte) {
-	if body, parseErr := input.YAML(text).Parse(); parseErr != nil {
-		r.errs = append(r.errs, fmt.Errorf("%s:%d: %s", r.path, parseErr.Line, parseErr.Message))
-	} else if body != nil {
-		r.section("", body)
+	root, err := input.Tree(text)
+	if err != nil {
+		r.errs = append(r.errs, fmt.Errorf("%s:%d: %s", r.path, err.Line, err.Message))
+		return
 	}
+	r.section("", root)
 }
 
-func (r *fileReader) errorf(n ast.Node, format string, args ...any) {
-	r.errs = append(r.errs, fmt.Errorf("%s: %s", r.position(n), fmt.Sprintf(format, args...)))
+func (r *fileReader) errorf(n *input.Node, format string, args ...any) {
+	r.errs = append(r.errs, fmt.Errorf("%s:%d: %s", r.path, n.Line, fmt.Sprintf(format, args...)))
 }
 
-// position returns the file and line of n.
-func (r *fileReader) position(n ast.Node) string {
-	if t := n.GetToken(); t != nil && t.Position != nil {
-		return fmt.Sprintf("%s:%d", r.path, t.Position.Line)
+// section reads the keys under prefix, which is "" or ends with a dot. A section without settings changes nothing.
+func (r *fileReader) section(prefix string, n *input.Node) {
+	if n.Form != input.Map && n.Form != input.Null {
+		r.errorf(n, "%s: must be a mapping of keys to values", cmp.Or(strings.TrimSuffix(prefix, "."), "the file"))
+		return
 	}
-	return r.path
-}
-
-// section reads the keys under prefix, which is "" or ends with a dot.
-func (r *fileReader) section(prefix string, n ast.Node) {
-	switch n := n.(type) {
-	case *ast.MappingNode:
-		for _, pair := range n.Values {
-			r.pair(prefix, pair)
+	for _, entry := range n.Items {
+		key := prefix + entry.Key
+		switch f, leaf := r.fields[key]; {
+		case leaf:
+			r.leaf(f, entry)
+		case r.isSection(key):
+			r.section(key+".", entry)
+		default:
+			r.errorf(entry, "%s: unknown setting; did you mean %s?", key, r.nearest(key))
 		}
-	case *ast.MappingValueNode:
-		r.pair(prefix, n)
-	case *ast.NullNode, *ast.CommentGroupNode:
-		// A section without settings changes nothing.
-	default:
-		name := cmp.Or(strings.TrimSuffix(prefix, "."), "the file")
-		r.errorf(n, "%s: must be a mapping of keys to values", name)
-	}
-}
-
-func (r *fileReader) pair(prefix string, pair *ast.MappingValueNode) {
-	key := prefix + pair.Key.GetToken().Value
-	f, leaf := r.fields[key]
-	switch {
-	case leaf:
-		r.leaf(f, pair.Value)
-	case r.isSection(key):
-		r.section(key+".", pair.Value)
-	default:
-		r.errorf(pair.Key, "%s: unknown setting; did you mean %s?", key, r.nearest(key))
 	}
 }
 
@@ -105,14 +84,14 @@ func (r *fileReader) isSection(key string) bool {
 	return false
 }
 
-func (r *fileReader) leaf(f field, n ast.Node) {
+func (r *fileReader) leaf(f field, n *input.Node) {
 	var err error
 	before := f.raw()
-	switch list, isList := n.(*ast.SequenceNode); {
-	case isList && f.list():
-		parts := make([]string, 0, len(list.Values))
-		for _, v := range list.Values {
-			text, ok := scalar(v)
+	switch {
+	case n.Form == input.List && f.list():
+		parts := make([]string, 0, len(n.Items))
+		for _, v := range n.Items {
+			text, ok := v.Setting()
 			if !ok {
 				r.errorf(v, "%s: each item must be a scalar value", f.key)
 				return
@@ -121,7 +100,7 @@ func (r *fileReader) leaf(f field, n ast.Node) {
 		}
 		err = f.setList(parts)
 	default:
-		text, ok := scalar(n)
+		text, ok := n.Setting()
 		switch {
 		case !ok && f.list():
 			r.errorf(n, "%s: must be a list", f.key)
@@ -142,18 +121,7 @@ func (r *fileReader) leaf(f field, n ast.Node) {
 		r.errorf(n, "%s: conflicts with %s at %s; they are the same setting, so remove one", f.key, f.aliasKey, other)
 		return
 	}
-	r.from.record(f, "file "+r.position(n))
-}
-
-// scalar returns the source text of a scalar node, or false for any other node.
-func scalar(n ast.Node) (string, bool) {
-	switch n := n.(type) {
-	case *ast.LiteralNode:
-		return strings.TrimSpace(n.Value.Value), true
-	case *ast.NullNode:
-		return "", true
-	}
-	return input.Scalar(n)
+	r.from.record(f, fmt.Sprintf("file %s:%d", r.path, n.Line))
 }
 
 // nearest returns the known key that is most similar to key.

@@ -37,9 +37,10 @@ func TestYAMLNamesTheMistakeAndItsLine(t *testing.T) {
 		"a: 1\n\u200bb: 2\n":            "line 2: the line has an invisible character (U+200B)",
 		"a: 1\r\n# c\r\nb: Caf\xe9\r\n": "line 3: the text is not UTF-8",
 		"```yaml\na: 1\n```\n":          "line 1: the line is a Markdown code fence",
+		"a:\n  <<: {b: 1}\n":            "line 2: YAML anchors (&), aliases (*) and merges (<<)",
 		"a: 1\nb: [\n":                  "line 2: not valid YAML",
 	} {
-		if _, err := YAML([]byte(text)).Parse(); err == nil || !strings.HasPrefix(err.Error(), want) {
+		if _, err := Tree([]byte(text)); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%q: %v; want %s", text, err, want)
 		}
 	}
@@ -47,7 +48,7 @@ func TestYAMLNamesTheMistakeAndItsLine(t *testing.T) {
 		"---\na: 1\n", "a: 1\n---\n", "a: 1\n...\n", "# c\n---\na: 1\n---\n# d\n", "%YAML 1.2\n---\na: 1\n", "# Caf\xe9\na: 1\n",
 		"a: 1\rb: 2\r", "a: prix:\u00a010\n", "a: |\n  b:\u00a0c\n  ---\n",
 	} {
-		if body, err := YAML([]byte(text)).Parse(); err != nil || body == nil || !strings.HasPrefix(body.String(), "a: ") {
+		if body, err := Tree([]byte(text)); err != nil || len(body.Items) == 0 || body.Items[0].Key != "a" {
 			t.Errorf("%q: %v, %v", text, body, err)
 		}
 	}

@@ -28,12 +28,38 @@ type Node struct {
 	Key   string  // of an entry of a Map
 	Value string  // of Text; for Null, its YAML spelling, if any
 	Items []*Node // of a List or Map
+	Flow  bool    // a Map is written in braces
+	block bool    // a Text is written after | or >
+}
+
+// Setting returns the text of a scalar as a setting means it: Null is empty, and a block has no white space around it.
+// It returns false for a List or a Map.
+func (n *Node) Setting() (string, bool) {
+	switch {
+	case n.Form != Text:
+		return "", n.Form == Null
+	case n.block:
+		return strings.TrimSpace(n.Value), true
+	}
+	return n.Value, true
+}
+
+// checkKeys rejects a Map that has a key twice.
+func (n *Node) checkKeys() *LineError {
+	seen := map[string]bool{}
+	for _, entry := range n.Items {
+		if n.Form == Map && seen[entry.Key] {
+			return &LineError{entry.Line, fmt.Sprintf("the key %.64q is given twice", entry.Key)}
+		}
+		seen[entry.Key] = true
+	}
+	return nil
 }
 
 // maxNesting is how deep lists and maps may be nested.
 const maxNesting = 100
 
-// Tree parses UTF-8 text as JSON or, if it is not JSON, as YAML.
+// Tree parses UTF-8 text as JSON or, if it is not JSON, as YAML. Its errors never quote a value, which may be a secret.
 func Tree(text []byte) (*Node, *LineError) {
 	if json.Valid(text) {
 		if err := CheckUTF8(text); err != nil {
@@ -43,16 +69,15 @@ func Tree(text []byte) (*Node, *LineError) {
 		r.UseNumber()
 		return r.node(0)
 	}
-	doc := YAML(text)
-	if err := checkExpansion(doc.Tokens); err != nil {
+	doc := tokenize(text)
+	if err := checkExpansion(doc.tokens); err != nil {
 		return nil, err
 	}
-	body, err := doc.Parse()
-	if err == nil {
-		return yamlNode(body)
+	body, err := doc.parse()
+	if err != nil {
+		return nil, err
 	}
-	err.Message = strings.Replace(err.Message, notYAML, "neither YAML nor JSON", 1)
-	return nil, err
+	return yamlNode(body)
 }
 
 // checkExpansion rejects aliases and deep nesting, with which a small input can exhaust memory.
@@ -63,8 +88,8 @@ func checkExpansion(tokens token.Tokens) *LineError {
 			line, dashes = t.Position.Line, 0
 		}
 		switch t.Type {
-		case token.AnchorType, token.AliasType:
-			return &LineError{line, "YAML anchors (&) and aliases (*) are not supported: expand them, and quote values that start with & or *"}
+		case token.AnchorType, token.AliasType, token.MergeKeyType:
+			return &LineError{line, "YAML anchors (&), aliases (*) and merges (<<) are not supported: expand them, and quote values that start with & or *"}
 		case token.SequenceStartType, token.MappingStartType:
 			depth++
 		case token.SequenceEndType, token.MappingEndType:
@@ -88,7 +113,7 @@ func yamlNode(from ast.Node) (*Node, *LineError) {
 	if from == nil {
 		return &Node{Line: 1}, nil
 	}
-	n := &Node{Line: Line(from)}
+	n := &Node{Line: from.GetToken().Position.Line}
 	switch from := from.(type) {
 	case *ast.NullNode:
 		if t := from.GetToken(); t.Type == token.NullType {
@@ -99,6 +124,9 @@ func yamlNode(from ast.Node) (*Node, *LineError) {
 	case *ast.TagNode:
 		if !strings.HasPrefix(from.Start.Value, "!!") {
 			return nil, &LineError{n.Line, "a value that begins with ! must be in quotes"}
+		}
+		if from.Start.Value == "!!binary" {
+			return nil, &LineError{n.Line, "YAML's tag !!binary is not supported: write the value as text"}
 		}
 		return yamlNode(from.Value)
 	case *ast.SequenceNode:
@@ -113,7 +141,7 @@ func yamlNode(from ast.Node) (*Node, *LineError) {
 	case *ast.MappingValueNode:
 		return yamlNode(ast.Mapping(from.GetToken(), false, from))
 	case *ast.MappingNode:
-		n.Form = Map
+		n.Form, n.Flow = Map, from.IsFlowStyle
 		for _, pair := range from.Values {
 			key, err := yamlNode(pair.Key)
 			if err != nil {
@@ -126,14 +154,16 @@ func yamlNode(from ast.Node) (*Node, *LineError) {
 			item.Key, item.Line = key.Value, key.Line
 			n.Items = append(n.Items, item)
 		}
+	case *ast.StringNode:
+		n.Form, n.Value = Text, from.Value
+	case *ast.LiteralNode:
+		n.Form, n.Value, n.block = Text, from.Value.Value, true
+	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
+		n.Form, n.Value = Text, from.GetToken().Value // 1.10 stays 1.10, and 010 stays 010
 	default:
-		var ok bool
-		if n.Value, ok = Scalar(from); !ok {
-			return nil, &LineError{n.Line, "must be a scalar value, a list or a mapping"}
-		}
-		n.Form = Text
+		return nil, &LineError{n.Line, "must be a scalar value, a list or a mapping"}
 	}
-	return n, nil
+	return n, n.checkKeys()
 }
 
 // jsonReader reads valid JSON and counts its lines.
@@ -166,7 +196,7 @@ func (r *jsonReader) node(depth int) (*Node, *LineError) {
 	case json.Delim('['):
 		n.Form = List
 	case json.Delim('{'):
-		n.Form = Map
+		n.Form, n.Flow = Map, true
 	default:
 		n.Form, n.Value = Text, fmt.Sprint(t)
 		return n, nil
@@ -188,6 +218,8 @@ func (r *jsonReader) node(depth int) (*Node, *LineError) {
 		item.Key = fmt.Sprint(key)
 		n.Items = append(n.Items, item)
 	}
-	_, err = r.next()
-	return n, err
+	if _, err = r.next(); err != nil {
+		return nil, err
+	}
+	return n, n.checkKeys()
 }

@@ -15,26 +15,24 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// Document is the tokens of a YAML file. A reader can check them against its own
-// limits before it calls Parse.
-type Document struct {
-	Tokens token.Tokens
+// document is the tokens of a YAML file.
+type document struct {
+	tokens token.Tokens
 	text   string
 }
 
-// YAML splits UTF-8 text into tokens. Line ends may be LF, CRLF or CR.
-func YAML(text []byte) Document {
+// tokenize splits UTF-8 text into tokens. Line ends may be LF, CRLF or CR.
+func tokenize(text []byte) document {
 	s := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text))
-	return Document{Tokens: lexer.Tokenize(s), text: s}
+	return document{tokens: lexer.Tokenize(s), text: s}
 }
 
-// Parse returns the body of the file's only document, or nil if it is empty. The
-// error never quotes a value, which may be a secret.
-func (d Document) Parse(options ...parser.Option) (ast.Node, *LineError) {
+// parse returns the body of the file's only document, or nil if it is empty.
+func (d document) parse() (ast.Node, *LineError) {
 	if err := d.check(); err != nil {
 		return nil, err
 	}
-	file, err := parser.Parse(d.Tokens, 0, options...)
+	file, err := parser.Parse(d.tokens, 0, parser.AllowDuplicateMapKey()) // Node.checkKeys finds those, in JSON too
 	if err != nil {
 		return nil, d.explain(err)
 	}
@@ -69,10 +67,10 @@ func invisibleError(line int, char string) *LineError {
 }
 
 // check finds the mistakes that the parser would accept with another meaning.
-func (d Document) check() *LineError {
+func (d document) check() *LineError {
 	valid := utf8.ValidString(d.text)
 	content, ended, directive := false, 0, 0
-	for _, t := range d.Tokens {
+	for _, t := range d.tokens {
 		line := t.Position.Line
 		switch {
 		case t.Type == token.CommentType, line == directive:
@@ -106,10 +104,10 @@ func (d Document) check() *LineError {
 	return nil
 }
 
-const notYAML = "not valid YAML"
+const notYAML = "not valid YAML or JSON"
 
 // explain converts a parser error to a message for the user.
-func (d Document) explain(err error) *LineError {
+func (d document) explain(err error) *LineError {
 	e := &LineError{Message: notYAML}
 	var syntax yaml.Error
 	if errors.As(err, &syntax) {
@@ -135,26 +133,4 @@ func (d Document) explain(err error) *LineError {
 		}
 	}
 	return e
-}
-
-// Scalar returns the text of a scalar as it is written, without its quotes: 1.10
-// stays 1.10 and 010 stays 010. It returns false for null, lists and maps.
-func Scalar(n ast.Node) (string, bool) {
-	switch n := n.(type) {
-	case *ast.StringNode:
-		return n.Value, true
-	case *ast.LiteralNode:
-		return n.Value.Value, true
-	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
-		return n.GetToken().Value, true
-	}
-	return "", false
-}
-
-// Line returns the line of n, or 0.
-func Line(n ast.Node) int {
-	if t := n.GetToken(); t != nil && t.Position != nil {
-		return t.Position.Line
-	}
-	return 0
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/input"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
 
@@ -119,15 +120,16 @@ var scorerName = lazyregexp.New(`^[a-z0-9_-]{1,64}$`)
 // cluster". It returns warnings for ineffective or risky settings. The error is a fault.BadConfig that
 // lists every problem with its line.
 func ParseRules(text []byte) (*Rules, []string, error) {
-	body, syntaxErr := parseYAML(text)
+	if len(text) > maxRules {
+		return nil, nil, fault.New(fault.BadConfig, "scheduler rules: the file has %d bytes: the limit is %d", len(text), maxRules)
+	}
+	body, syntaxErr := input.Tree(text)
 	if syntaxErr != nil {
-		return nil, nil, fault.Wrap(fault.BadConfig, errors.New(syntaxErr.String()), "scheduler rules")
+		return nil, nil, fault.Wrap(fault.BadConfig, syntaxErr, "scheduler rules")
 	}
 	var first document
 	r := newReader()
-	if body != nil {
-		r.read("", body, reflect.ValueOf(&first).Elem())
-	}
+	r.read("", body, reflect.ValueOf(&first).Elem())
 	r = &reader{lines: r.lines, givenAsMap: r.givenAsMap, written: map[string]string{}}
 	defaults := DefaultRules()
 	switch first.Scheduler.Base {
@@ -140,9 +142,7 @@ func ParseRules(text []byte) (*Rules, []string, error) {
 		})
 	}
 	d := documentOf(&defaults)
-	if body != nil {
-		r.read("", body, reflect.ValueOf(&d).Elem())
-	}
+	r.read("", body, reflect.ValueOf(&d).Elem())
 	rules := d.rules(r)
 	rules.check(r)
 	if d.Scheduler.Profile != "" || r.givenAsMap["scheduler.profiles"] {

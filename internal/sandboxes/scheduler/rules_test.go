@@ -178,7 +178,7 @@ func TestAllRuleErrorsAreReported(t *testing.T) {
   large_size_affinity_conf:
     large: {enable: true, memory_lower_water_mark: 3 apples, operator: Ge}
   breaker: {rate: 2}
-  breaker: {rate: 0.5}
+  # A comment counts as a line.
   queue: {per_tenant: 0, weights: {x: 0}}
   external:
     max_influence: 100
@@ -217,7 +217,6 @@ cubelet_conf:
 		`line 26: scheduler.large_size_affinity_conf.large.memory_lower_water_mark: `,
 		`line 26: scheduler.large_size_affinity_conf.large.operator: "Ge" is neither`,
 		`line 27: scheduler.breaker.rate 2: must be greater than 0`,
-		`line 28: scheduler.breaker is given twice`,
 		`line 29: scheduler.queue.per_tenant 0, total 20000: must be positive`,
 		`line 29: scheduler.queue.weights.x 0: must be greater than 0`,
 		`line 31: scheduler.external.max_influence 100: must be a percentage greater than 0 and at most 90`,
@@ -253,19 +252,18 @@ func TestRuleErrorIsReportedOnce(t *testing.T) {
 
 func TestInvalidDocuments(t *testing.T) {
 	for text, want := range map[string]string{
-		"scheduler: [1, 2":            "scheduler rules",
-		"- a\n- b\n":                  "must be a mapping of keys to values",
-		"a: &x [1]\nb: *x":            "line 1: YAML anchors",
-		"a: !!set {x}":                "line 1: YAML tags",
-		"? a\n: b":                    "line 1: YAML tags (!), directives (%) and explicit keys (?)",
-		"a: 1\n---\nb: 2":             "second document",
-		"scheduler:\n  filter: cpu\n": "line 2: scheduler.filter: must be a mapping of keys to values",
+		"scheduler: [1, 2":             "scheduler rules",
+		"- a\n- b\n":                   "must be a mapping of keys to values",
+		"a: &x [1]\nb: *x":             "line 1: YAML anchors",
+		"scheduler: {}\nscheduler: {}": `line 2: the key "scheduler" is given twice`,
+		"a: 1\n---\nb: 2":              "second document",
+		"scheduler:\n  filter: cpu\n":  "line 2: scheduler.filter: must be a mapping of keys to values",
 		"scheduler:\n  filter:\n    enable_filters: cpu\n":              "line 3: scheduler.filter.enable_filters: must be a list",
 		"scheduler:\n  filter:\n    enable_filters: [[cpu]]\n":          "line 3: scheduler.filter.enable_filters[0]: must be a single scalar value",
 		"scheduler:\n  base: large\n":                                   `line 2: scheduler.base "large": must be default or cluster`,
 		"scheduler:\n  profile: nobody\n":                               `line 2: scheduler.profile "nobody": must be in scheduler.profiles or one of the built-in`,
-		strings.Repeat("[", 100):                                        "too deep",
-		strings.Repeat("- ", 100):                                       "too deep",
+		strings.Repeat("[", 101):                                        "levels deep",
+		strings.Repeat("- ", 101):                                       "levels deep",
 		strings.Repeat("#", 300<<10):                                    "bytes: the limit is",
 		"scheduler:\n  least_select_name: " + strings.Repeat("x", 2000): "has 2000 bytes",
 		"scheduler:\n  stale_afterwards: 1s\n":                          "unknown key",

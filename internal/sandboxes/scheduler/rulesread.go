@@ -10,23 +10,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
-	"github.com/goccy/go-yaml/token"
-
 	"github.com/paddock-dev/paddock/internal/platform/input"
 )
 
 // Size limits of a rules document.
 const (
-	maxRules   = 256 << 10 // bytes
-	maxNesting = 30        // of brackets, and of dashes on one line
-	maxItems   = 1000      // of a list or map
-	maxScalar  = 1000      // bytes of one value
+	maxRules  = 256 << 10 // bytes
+	maxItems  = 1000      // of a list or map
+	maxScalar = 1000      // bytes of one value
 )
 
-// reader decodes a YAML tree into structs by their yaml tags. It walks the tree itself in order to report
-// every error with its line. Fields absent from the tree keep their values.
+// reader decodes a YAML tree into structs by their yaml tags. It reports every error with its line.
+// Fields absent from the tree keep their values.
 type reader struct {
 	lines      map[string]int // where each key was given
 	errs       []lineError
@@ -42,53 +37,10 @@ type lineError struct {
 	text string
 }
 
-func (p lineError) String() string {
-	if p.line == 0 {
-		return p.text
-	}
-	return fmt.Sprintf("line %d: %s", p.line, p.text)
-}
+func (p lineError) String() string { return (&input.LineError{Line: p.line, Message: p.text}).Error() }
 
-// parseYAML parses text. It first rejects aliases and deep nesting, which could make a small file expensive
-// to process.
-func parseYAML(text []byte) (ast.Node, *lineError) {
-	if len(text) > maxRules {
-		return nil, &lineError{0, fmt.Sprintf("the file has %d bytes: the limit is %d", len(text), maxRules)}
-	}
-	depth, dashes, line := 0, 0, 0
-	doc := input.YAML(text)
-	for _, t := range doc.Tokens {
-		at := t.Position.Line
-		if at != line {
-			line = at
-			dashes = 0
-		}
-		switch t.Type {
-		case token.AnchorType, token.AliasType, token.MergeKeyType:
-			return nil, &lineError{at, "YAML anchors (&), aliases (*) and merges (<<) are not supported: expand them"}
-		case token.TagType, token.DirectiveType, token.MappingKeyType:
-			return nil, &lineError{at, "YAML tags (!), directives (%) and explicit keys (?) are not supported: use plain keys and values"}
-		case token.SequenceStartType, token.MappingStartType:
-			depth++
-		case token.SequenceEndType, token.MappingEndType:
-			depth--
-		case token.SequenceEntryType:
-			dashes++
-		default:
-		}
-		if depth > maxNesting || dashes > maxNesting || t.Position.Column > 400 && t.Type == token.MappingValueType {
-			return nil, &lineError{at, "lists and maps are nested too deeply"}
-		}
-	}
-	body, syntaxErr := doc.Parse(parser.AllowDuplicateMapKey())
-	if syntaxErr != nil {
-		return nil, &lineError{syntaxErr.Line, syntaxErr.Message}
-	}
-	return body, nil
-}
-
-func (r *reader) errorf(n ast.Node, format string, args ...any) {
-	r.errs = append(r.errs, lineError{input.Line(n), fmt.Sprintf(format, args...)})
+func (r *reader) errorf(n *input.Node, format string, args ...any) {
+	r.errs = append(r.errs, lineError{n.Line, fmt.Sprintf(format, args...)})
 }
 
 var (
@@ -97,13 +49,13 @@ var (
 )
 
 // read decodes n into v. at is the path of n.
-func (r *reader) read(at string, n ast.Node, v reflect.Value) {
-	if _, null := n.(*ast.NullNode); null || n == nil {
+func (r *reader) read(at string, n *input.Node, v reflect.Value) {
+	if n.Form == input.Null {
 		return // An empty value counts as unset.
 	}
 	switch {
 	case v.Type() == weightedType:
-		if name, ok := scalar(n); ok {
+		if name, ok := n.Setting(); ok {
 			v.Set(reflect.ValueOf(Weighted{name, 1}))
 			return
 		}
@@ -121,39 +73,24 @@ func (r *reader) read(at string, n ast.Node, v reflect.Value) {
 }
 
 // pairs returns the entries of a mapping, or records an error if n is not one.
-func (r *reader) pairs(at string, n ast.Node) []*ast.MappingValueNode {
-	var all []*ast.MappingValueNode
-	switch n := n.(type) {
-	case *ast.MappingNode:
-		all = n.Values
-	case *ast.MappingValueNode:
-		all = []*ast.MappingValueNode{n}
-	case *ast.CommentGroupNode:
-		return nil
-	default:
+func (r *reader) pairs(at string, n *input.Node) (entries []*input.Node) {
+	if n.Form != input.Map {
 		r.errorf(n, "%s: must be a mapping of keys to values", cmp.Or(at, "the file"))
 		return nil
 	}
-	if len(all) > maxItems {
-		r.errorf(n, "%s has %d keys: the limit is %d", at, len(all), maxItems)
+	if len(n.Items) > maxItems {
+		r.errorf(n, "%s has %d keys: the limit is %d", at, len(n.Items), maxItems)
 		return nil
 	}
-	seen, unique := map[string]bool{}, all[:0:0]
-	for _, p := range all {
-		key := p.Key.GetToken().Value
-		if len(key) > maxScalar {
-			r.errorf(p.Key, "%s: a key has %d bytes: the limit is %d", at, len(key), maxScalar)
+	for _, entry := range n.Items {
+		if len(entry.Key) > maxScalar {
+			r.errorf(entry, "%s: a key has %d bytes: the limit is %d", at, len(entry.Key), maxScalar)
 			continue
 		}
-		if seen[key] {
-			r.errorf(p.Key, "%s is given twice", join(at, key))
-			continue
-		}
-		seen[key] = true
-		r.lines[join(at, key)] = input.Line(p.Key)
-		unique = append(unique, p)
+		r.lines[join(at, entry.Key)] = entry.Line
+		entries = append(entries, entry)
 	}
-	return unique
+	return entries
 }
 
 func join(at, key string) string {
@@ -164,7 +101,7 @@ func join(at, key string) string {
 }
 
 // readStruct reads a struct. A field with a preferred tag has two keys.
-func (r *reader) readStruct(at string, n ast.Node, v reflect.Value) {
+func (r *reader) readStruct(at string, n *input.Node, v reflect.Value) {
 	fields, preferred := map[string]reflect.Value{}, map[string]string{}
 	for i := range v.NumField() {
 		key, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("yaml"), ",")
@@ -176,46 +113,46 @@ func (r *reader) readStruct(at string, n ast.Node, v reflect.Value) {
 		}
 	}
 	for _, p := range r.pairs(at, n) {
-		key := p.Key.GetToken().Value
+		key := p.Key
 		full := join(at, key)
 		if name, ok := preferred[key]; ok {
 			r.readAliased(join(at, name), full, p, fields[key])
 			continue
 		}
 		if f, ok := fields[key]; ok && key != "" {
-			r.read(full, p.Value, f)
+			r.read(full, p, f)
 			continue
 		}
 		switch why := ignoredReason(full); {
 		case why != "":
-			r.warnings = append(r.warnings, lineError{input.Line(p.Key), full + " has no effect: " + why}.String())
+			r.warnings = append(r.warnings, lineError{p.Line, full + " has no effect: " + why}.String())
 		default:
-			r.errorf(p.Key, "%s: unknown key; valid keys are %s", full, joinKeys(fields))
+			r.errorf(p, "%s: unknown key; valid keys are %s", full, joinKeys(fields))
 		}
 	}
 }
 
 // readAliased reads a scalar that has two keys, and rejects a value that differs from
 // the one given under the other key.
-func (r *reader) readAliased(preferred, used string, p *ast.MappingValueNode, v reflect.Value) {
-	if _, null := p.Value.(*ast.NullNode); null || p.Value == nil {
+func (r *reader) readAliased(preferred, used string, p *input.Node, v reflect.Value) {
+	if p.Form == input.Null {
 		return // An empty value counts as unset.
 	}
 	before := v.Interface()
-	r.readScalar(used, p.Value, v)
+	r.readScalar(used, p, v)
 	if other := r.written[preferred]; other != "" && v.Interface() != before {
-		r.errorf(p.Key, "%s: conflicts with %s; they are the same setting, so remove one", used, other)
+		r.errorf(p, "%s: conflicts with %s; they are the same setting, so remove one", used, other)
 	}
 	r.written[preferred] = used
-	r.lines[preferred] = input.Line(p.Key)
+	r.lines[preferred] = p.Line
 }
 
 // readMap merges entries into the existing map.
-func (r *reader) readMap(at string, n ast.Node, v reflect.Value) {
+func (r *reader) readMap(at string, n *input.Node, v reflect.Value) {
 	for _, p := range r.pairs(at, n) {
-		key := p.Key.GetToken().Value
+		key := p.Key
 		elem := reflect.New(v.Type().Elem()).Elem()
-		r.read(join(at, key), p.Value, elem)
+		r.read(join(at, key), p, elem)
 		if v.IsNil() {
 			v.Set(reflect.MakeMap(v.Type()))
 		}
@@ -224,22 +161,12 @@ func (r *reader) readMap(at string, n ast.Node, v reflect.Value) {
 }
 
 // readList replaces a list. A list of named items may also be written as a map keyed by name.
-func (r *reader) readList(at string, n ast.Node, v reflect.Value) {
-	items, names := []ast.Node{}, []string{}
-	switch n := n.(type) {
-	case *ast.SequenceNode:
-		items = n.Values
-	case *ast.MappingNode, *ast.MappingValueNode:
-		if !hasName(v.Type().Elem()) {
-			r.errorf(n, "%s: must be a list", at)
-			return
-		}
+func (r *reader) readList(at string, n *input.Node, v reflect.Value) {
+	items, byName := n.Items, n.Form == input.Map && hasName(v.Type().Elem())
+	if byName {
 		r.givenAsMap[at] = true
-		for _, p := range r.pairs(at, n) {
-			items = append(items, p.Value)
-			names = append(names, p.Key.GetToken().Value)
-		}
-	default:
+		items = r.pairs(at, n)
+	} else if n.Form != input.List {
 		r.errorf(n, "%s: must be a list", at)
 		return
 	}
@@ -254,13 +181,13 @@ func (r *reader) readList(at string, n ast.Node, v reflect.Value) {
 	all := reflect.MakeSlice(v.Type(), len(items), len(items))
 	for i, item := range items {
 		key := fmt.Sprintf("%s[%d]", at, i)
-		r.lines[key] = input.Line(item)
+		r.lines[key] = item.Line
 		r.read(key, item, all.Index(i))
-		if len(names) > 0 {
+		if byName {
 			if own := all.Index(i).Field(0); own.String() == "" {
-				own.SetString(names[i])
-			} else if own.String() != names[i] {
-				r.errorf(item, "%s.name %q: differs from its key %q", key, own, names[i])
+				own.SetString(item.Key)
+			} else if own.String() != item.Key {
+				r.errorf(item, "%s.name %q: differs from its key %q", key, own, item.Key)
 			}
 		}
 	}
@@ -272,8 +199,8 @@ func hasName(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t != weightedType && t.Field(0).Tag.Get("yaml") == "name"
 }
 
-func (r *reader) readScalar(at string, n ast.Node, v reflect.Value) {
-	text, ok := scalar(n)
+func (r *reader) readScalar(at string, n *input.Node, v reflect.Value) {
+	text, ok := n.Setting()
 	if !ok {
 		r.errorf(n, "%s: must be a single scalar value", at)
 		return
@@ -315,14 +242,6 @@ func (r *reader) readScalar(at string, n ast.Node, v reflect.Value) {
 		}
 		v.SetFloat(x)
 	}
-}
-
-// scalar returns the literal text of a scalar node.
-func scalar(n ast.Node) (string, bool) {
-	if block, ok := n.(*ast.LiteralNode); ok {
-		return strings.TrimSpace(block.Value.Value), true
-	}
-	return input.Scalar(n)
 }
 
 // ignoredKeys are keys of other systems that have no effect here. A * matches one path segment, and a key

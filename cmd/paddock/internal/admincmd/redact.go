@@ -80,7 +80,7 @@ func unitVariables(configFile string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, wrong := input.YAML(text).Parse(); wrong != nil {
+	if _, wrong := input.Tree(text); wrong != nil {
 		return nil, fmt.Errorf("%s:%d: invalid YAML", configFile, wrong.Line)
 	}
 	return cli.ReadEnvFile(filepath.Join(filepath.Dir(configFile), filepath.Base(cli.InstalledEnv)))
