@@ -2,10 +2,9 @@
 # Builds releases from git history, once, for the upgrade tests in test/compat/upgrade.
 # The microVM kernel and QEMU are not pinned, so the tests give every release the current ones.
 #   released.sh        builds the newest release
-#   released.sh bench  adds 0.5.0 for bench/e2b, and the paddock program of 0.4.0, from which bench/scale upgrades
 #   released.sh all    builds every release
 . "$(dirname "$0")/lib.sh"
-[[ $* =~ ^(bench|all)?$ ]] || die "usage: released.sh [bench|all]"
+[[ $* =~ ^(all)?$ ]] || die "usage: released.sh [all]"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -46,12 +45,7 @@ release 0.6.0 a443c8bebbbe4a8d6ebc78c74a79977091a7b18d "$TOOLS/released-a443c8be
 release 0.5.0 a419365f6ee6df9718dcc946e76f41f402dd60bd "$TOOLS/released-a419365f" paddock paddock-guest paddock-vminit runsc
 
 # The others get Go 1.26, as they did when they were released. That also tests data that an older standard library wrote.
-release_0_4() { old_go release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" "$@"; }
-if [ "$*" = bench ]; then
-	release_0_4 paddock
-else
-	release_0_4 paddock paddock-guest paddock-vminit runsc
-	old_go release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
-	old_go release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc
-	old_go release 0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released" paddock paddock-guest runsc
-fi
+old_go release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" paddock paddock-guest paddock-vminit runsc
+old_go release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
+old_go release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc
+old_go release 0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released" paddock paddock-guest runsc

@@ -228,8 +228,6 @@ if [ "$level" = bench ]; then # the peers of bench/sandbox
 	ln -sf ../debian/containerd/usr/bin/{containerd,containerd-shim-runc-v2,ctr} "$TOOLS/peers/"
 fi
 
-[ "$level" != bench ] || "$ROOT/scripts/released.sh" bench
-[ "$level" != bench ] || provide_browser # for bench/console
 [ "$level" != bench ] || provide_squid # for bench/egress
 [ "$level" != bench ] || provide_mitmproxy # for bench/egress
 [ "$level" != bench ] || quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh" # for bench/egress

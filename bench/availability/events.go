@@ -37,15 +37,6 @@ func deploy(tb cluster.TB, s *site.Site, _ options) []bench.Figure {
 	return counts(tb, "deploy", l.Stop())
 }
 
-func upgrade(tb cluster.TB, s *site.Site, _ options) []bench.Figure {
-	l := load.Start(tb, s)
-	s.InstallCurrent()
-	l.Deploy()
-	s.Must("upgrade", "finalize")
-	l.Settle()
-	return counts(tb, "upgrade", l.Stop())
-}
-
 func failover(tb cluster.TB, s *site.Site, o options) []bench.Figure {
 	type period struct {
 		name     string

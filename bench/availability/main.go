@@ -1,5 +1,5 @@
-// Command availability measures what users notice while the cluster of docs/guides/cluster.md is restarted,
-// upgraded and damaged under load. It runs in a network namespace of its own.
+// Command availability measures what users notice while the cluster of docs/guides/cluster.md is restarted
+// and damaged under load. It runs in a network namespace of its own.
 package main
 
 import (
@@ -24,11 +24,11 @@ type options struct {
 	holdTime   time.Duration
 }
 
-// parts each get a new cluster, of the given release.
+// parts each get a new cluster.
 var parts = []struct {
-	name, release string
-	measure       func(cluster.TB, *site.Site, options) []bench.Figure
-}{{"deploy", "", deploy}, {"upgrade", cluster.NewestRelease, upgrade}, {"failover", "", failover}, {"streams", "", streams}}
+	name    string
+	measure func(cluster.TB, *site.Site, options) []bench.Figure
+}{{"deploy", deploy}, {"failover", failover}, {"streams", streams}}
 
 func main() { bench.Main("bench/availability", run) }
 
@@ -62,7 +62,7 @@ func run(ctx context.Context) error {
 			continue
 		}
 		err = errors.Join(err, cluster.Standalone(ctx, func(tb cluster.TB) {
-			s := site.Start(tb, p.release)
+			s := site.Start(tb)
 			s.AddAgent()
 			figures = append(figures, p.measure(tb, s, o)...)
 		}))

@@ -21,13 +21,13 @@ func run(ctx context.Context) error {
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
 	rounds := flags.Int("n", 5, "rounds of each build")
 	contextMiB := flags.Int("context-mib", 2048, "size of the large context; the disk needs five times as much")
-	only := flags.String("only", "", "measure only times, cpu or peak")
+	only := flags.String("only", "", "measure only times or peak")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
 	if *rounds < 1 || *contextMiB < 1 {
 		return errors.New("-n and -context-mib must be positive")
 	}
-	if *only != "" && *only != "times" && *only != "cpu" && *only != "peak" {
-		return errors.New("-only must be times, cpu or peak")
+	if *only != "" && *only != "times" && *only != "peak" {
+		return errors.New("-only must be times or peak")
 	}
 	if err := bench.Isolate(); err != nil {
 		return fmt.Errorf("enter a network namespace: %w", err)
@@ -40,9 +40,6 @@ func run(ctx context.Context) error {
 		}
 		if *only == "" || *only == "peak" {
 			figures = append(figures, b.peak(*contextMiB))
-		}
-		if *only == "" || *only == "cpu" {
-			figures = append(figures, b.cachedCPU(*rounds))
 		}
 	})
 	return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))

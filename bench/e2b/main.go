@@ -33,7 +33,7 @@ func run(ctx context.Context) error {
 	flags.IntVar(&o.rounds, "n", 31, "rounds of the create and of each list; compose makes at most 3")
 	flags.IntVar(&o.burst, "burst", 100, "creates at once")
 	flags.IntVar(&o.stored, "stored", 100_000, "sandboxes stored for the long list; the short one has a tenth")
-	flags.StringVar(&o.only, "only", "", "measure one group of figures: e2b, python, compose, paired, desktop or job")
+	flags.StringVar(&o.only, "only", "", "measure one group of figures: e2b, python, compose, desktop or job")
 	flags.IntVar(&o.desktops, "desktops", 5, "desktops to start, and clones of one")
 	flags.StringVar(&o.desktopImage, "desktop-image", "", "directory of the desktop starter's image: imported if it exists, else written after the build")
 	flags.IntVar(&o.tasks, "tasks", len(tasks), "tasks of the Harbor job")
@@ -46,8 +46,8 @@ func run(ctx context.Context) error {
 	if o.tasks < 1 || o.tasks > len(tasks) || o.concurrency < 1 {
 		return fmt.Errorf("-tasks must be 1 to %d, and -concurrency positive", len(tasks))
 	}
-	if !slices.Contains([]string{"", "e2b", "python", "compose", "paired", "desktop", "job"}, o.only) {
-		return errors.New("-only must be e2b, python, compose, paired, desktop or job")
+	if !slices.Contains([]string{"", "e2b", "python", "compose", "desktop", "job"}, o.only) {
+		return errors.New("-only must be e2b, python, compose, desktop or job")
 	}
 	if err := bench.Isolate(); err != nil {
 		return fmt.Errorf("enter a network namespace: %w", err)
@@ -65,12 +65,7 @@ func run(ctx context.Context) error {
 		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, newServer(tb, o).pythonVersusE2B()) })
 	}
 	if (o.only == "" || o.only == "compose") && err == nil {
-		var compose []bench.Figure
-		compose, err = measureCompose(ctx, min(o.rounds, 3))
-		figures = append(figures, compose...)
-	}
-	if (o.only == "" || o.only == "paired") && err == nil {
-		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, measurePaired(tb, o)...) })
+		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, measureCompose(tb, min(o.rounds, 3))...) })
 	}
 	if (o.only == "" || o.only == "desktop") && err == nil {
 		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, measureDesktops(tb, o)...) })

@@ -18,8 +18,8 @@ import (
 )
 
 type options struct {
-	rounds, concurrent, records, setups, historyMB, publishes int
-	agent                                                     string
+	rounds, setups, historyMB, publishes int
+	agent                                string
 }
 
 // family is figures that are measured on one cluster.
@@ -32,8 +32,6 @@ type family struct {
 var families = []family{
 	{"direct", startSplit, measureDirect, false},
 	{"events", startSplit, measureEvents, false},
-	{"concurrent", startSplit, measureConcurrent, false},
-	{"thread", startSplit, measureThread, false},
 	{"setup", startDefault, measureSetup, true},
 	{"upload", startSplit, measureUpload, true},
 	{"publish", startGitea, measurePublish, false},
@@ -45,17 +43,15 @@ func run(ctx context.Context) error {
 	var o options
 	flags := flag.NewFlagSet("runs", flag.ExitOnError) // the default set gets the flags of package testing
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
-	only := flags.String("only", "direct,events,concurrent,thread,setup,upload,publish", "families of figures, with commas")
+	only := flags.String("only", "direct,events,setup,upload,publish", "families of figures, with commas")
 	flags.IntVar(&o.rounds, "n", 11, "direct, events: rounds")
-	flags.IntVar(&o.concurrent, "concurrent", 50, "concurrent: runs at once")
-	flags.IntVar(&o.records, "records", 100_000, "thread: records of the long thread; the short one has a tenth")
 	flags.IntVar(&o.setups, "setups", 3, "setup: rounds")
 	flags.StringVar(&o.agent, "agent", "opencode", "setup: the agent, opencode or codex")
 	flags.IntVar(&o.historyMB, "history", 500, "upload, publish: megabytes of history")
 	flags.IntVar(&o.publishes, "publishes", 7, "publish: rounds")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
-	if min(o.rounds, o.concurrent, o.setups, o.historyMB, o.publishes) < 1 || o.records < 10 {
-		return errors.New("-n, -concurrent, -setups, -publishes and -history must be positive, and -records at least 10")
+	if min(o.rounds, o.setups, o.historyMB, o.publishes) < 1 {
+		return errors.New("-n, -setups, -publishes and -history must be positive")
 	}
 	var chosen []family
 	for name := range strings.SplitSeq(*only, ",") {

@@ -130,22 +130,6 @@ func checkStart(box client.SandboxResponse, warm bool) {
 	}
 }
 
-const burstSize = 10
-
-// measureBurst alternates between single creates and bursts on one pool.
-func measureBurst(ctx context.Context, r *rig) {
-	var alone, together samples
-	aloneParts, parts := steps{}, steps{}
-	for range r.rounds {
-		r.burst(ctx, burstSize, 1, &alone, aloneParts)
-		r.burst(ctx, burstSize, 1, &alone, aloneParts)
-		r.burst(ctx, burstSize, burstSize, &together, parts)
-	}
-	r.ratio("sandbox.burst_vs_single", together, alone, "median of 10 warm creates at once, over one alone; bound 3")
-	r.median("sandbox.burst_ms", together, parts.String())
-	r.median("sandbox.single_ms", alone, aloneParts.String())
-}
-
 func warmBursts(ctx context.Context, r *rig, level int) {
 	var all samples
 	parts := steps{}
@@ -161,4 +145,11 @@ func warmBursts(ctx context.Context, r *rig, level int) {
 	}
 	r.median("sandbox.create_warm_p50_ms"+suffix, all, note+"; "+parts.String())
 	r.report("sandbox.create_warm_p99_ms"+suffix, bench.P99(all), "ms", len(all), note)
+}
+
+// ruled asks for a sandbox with firewall rules of its own. It sends nothing.
+func ruled() client.SandboxCreateRequest {
+	q := sized("250m", "128Mi")
+	q.Network = &client.NetworkConfig{AllowOut: []string{"198.51.100.0/24"}}
+	return q
 }

@@ -37,12 +37,6 @@ func idsOf(made client.SandboxBatchResponse) (ids []string) {
 	return ids
 }
 
-func measureClone(ctx context.Context, r *rig) {
-	var wall samples
-	r.fork(ctx, r.marked(ctx, sized("250m", "128Mi")), r.clones, &wall)
-	r.median(fmt.Sprintf("sandbox.clone_%d_wall_ms", r.clones), wall, "one call, snapshot included, without a first command; "+r.driver)
-}
-
 // measureFork takes turns between a host whose pool has a standby runtime for each clone, and one without a pool.
 func measureFork(ctx context.Context, o options) {
 	size := fmt.Sprint(o.forkSize)
@@ -102,48 +96,4 @@ func measureResume(ctx context.Context, r *rig) {
 	bench.Check(r.exec(ctx, ids[0], "/bin/sh", "-c", `grep -Eq '^VmRSS:\s+[0-9]{7} kB' /proc/[0-9]*/status`)) // it still holds the memory
 	r.ratio("sandbox.resume_large_vs_small", resume[0], resume[1], "resume and /bin/true with 1 GiB in use, over an idle sandbox; bound 1.2")
 	r.median("sandbox.pause_large_ms", pause[0], "with 1 GiB in use")
-}
-
-// cost is what making and listing a number of sandboxes took.
-type cost struct {
-	create, list, fork samples
-	createMem, forkMem int64 // bytes that the sandboxes are charged
-}
-
-// measureGrowth compares a number of sandboxes with ten times as many. Linear growth is 10.
-func measureGrowth(ctx context.Context, r *rig) {
-	q := sized("100m", "128Mi")
-	model := r.marked(ctx, q)
-	var few, many cost
-	for range min(r.rounds, 3) {
-		few.add(ctx, r, model, q, r.growthFrom)
-		many.add(ctx, r, model, q, 10*r.growthFrom)
-	}
-	note := fmt.Sprintf("%d sandboxes over %d; 10 is linear", 10*r.growthFrom, r.growthFrom)
-	r.ratio("sandbox.create_growth", many.create, few.create, "one batch of "+note)
-	r.ratio("sandbox.list_growth", many.list, few.list, "a list of "+note)
-	r.ratio("sandbox.fork_growth", many.fork, few.fork, "a fork of "+note)
-	r.report("sandbox.create_memory_growth", float64(many.createMem)/float64(few.createMem), "x", len(few.create), "memory of "+note)
-	r.report("sandbox.fork_memory_growth", float64(many.forkMem)/float64(few.forkMem), "x", len(few.fork), "memory of "+note)
-	r.report("sandbox.growth_server_mb", float64(r.resident())/mb, "MB", 1, "resident memory of `paddock up` afterwards; forks took "+bench.Range(many.fork))
-}
-
-func (c *cost) add(ctx context.Context, r *rig, model string, q client.SandboxCreateRequest, count int) {
-	var made client.SandboxBatchResponse
-	c.create.take(func() {
-		made = bench.Must(r.Master.CreateSandboxes(ctx, client.SandboxBatchRequest{SandboxCreateRequest: q, Count: count}))
-	})
-	for range 5 {
-		c.list.take(func() {
-			if list := bench.Must(r.Master.ListSandboxes(ctx, client.SandboxQuery{})); len(list) <= count {
-				bench.Check(fmt.Errorf("the list has %d of %d sandboxes", len(list), count+1))
-			}
-		})
-	}
-	weighAndDelete := func(ids []string, sum *int64) {
-		*sum += bench.Must(r.memory(ctx, ids...))
-		each(ctx, ids, r.Master.DeleteSandbox)
-	}
-	weighAndDelete(idsOf(made), &c.createMem)
-	weighAndDelete(r.fork(ctx, model, count, &c.fork), &c.forkMem)
 }

@@ -1,5 +1,5 @@
-// Command sandbox measures sandboxes on one host, through the real binaries: creates, execs, snapshots, memory, the
-// proxy, and what crashes leave behind. It must never measure ours and the peer's in different runs, and never
+// Command sandbox measures sandboxes on one host, through the real binaries: creates, execs, snapshots, memory and
+// the proxy. It must never measure ours and the peer's in different runs, and never
 // count or touch what belongs to another Paddock on the machine.
 package main
 
@@ -23,30 +23,22 @@ type options struct {
 	bin, driver string
 	accel       string
 	drivers     string // with commas
-	released    string // directory of the last release's programs
 	peers       string // directory of stock runsc and containerd
 	rounds      int
-	growthFrom  int
 	work        string
 	project     string
 	levels      []int // of concurrency
 	warmCreates int
 	unpacked    bool
 	egress      bool
-	burstCPU    int
-	idleCores   float64
-	clones      int
 	forkSize    int
 	filesMiB    int
 	smallFiles  int
 	saves       int
 	saveMiB     int
-	saveFiles   int
 	densityMiB  int
-	cycles      int
 	steppers    int
 	think       time.Duration
-	killEvery   int
 	limit       time.Duration
 	figures     *[]bench.Figure
 }
@@ -75,12 +67,10 @@ var families = []family{
 	{"cold", gVisor, onUp(measureCold)},
 	{"boot", machines, measureBoot},
 	{"warm", anyDriver, measureWarm},
-	{"burst", anyDriver, onUp(measureBurst, pool(burstSize)...)},
 	{"first", gVisor, onUp(measureFirstCommand, pool(1)...)},
 	{"containerd", gVisor, measureContainerd},
 	{"work", gVisor, onUp(measureWork)},
 	{"projects", gVisor, onUp(measureProjects)},
-	{"twocpus", gVisor, measureTwoCPUs},
 	{"drivers", onRequest, measureDrivers},
 	{"fork", gVisor, measureFork},
 	{"share", withMemory, onUp(measureShare)},
@@ -88,23 +78,15 @@ var families = []family{
 	{"saves", gVisor, measureSaves(64<<10, "")},
 	{"scattered", gVisor, measureSaves(4<<10, ".scattered")},
 	{"largesaves", gVisor, measureLargeSaves},
-	{"smallfiles", gVisor, measureSmallFiles},
 	{"project", gVisor, onUp(measureProject, "PADDOCK_WARM_MAX_PER_TEMPLATE=4")},
 	{"clonework", gVisor, onUp(measureCloneWork)},
 	{"interpreter", gVisor, onUp(measureInterpreter)},
 	{"resume", gVisor, onUp(measureResume)},
-	{"growth", gVisor, onUp(measureGrowth)},
 	{"restore", gVisor, onUp(measureRestore, "PADDOCK_CHECKPOINT_TEMPLATES=cached")},
-	{"clone", anyDriver, onUp(measureClone)},
 	{"idle", gVisor, onUp(measureIdle)},
 	{"wake", gVisor, onUp(measureWake)},
 	{"density", anyDriver, onUp(measureDensity)},
 	{"proxy", anyDriver, onUp(measureProxy)},
-	{"released", anyDriver, measureReleased},
-	{"paired", gVisor, measurePaired},
-	{"wakeup", gVisor, measureWakeVsRelease},
-	{"burstcpu", gVisor, measureBurstCPU},
-	{"leaks", anyDriver, measureLeaks},
 }
 
 func main() { bench.Main("bench/sandbox", run) }
@@ -116,32 +98,24 @@ func run(ctx context.Context) error {
 	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
 	flag.StringVar(&o.bin, "bin", cmp.Or(os.Getenv("PADDOCK_BIN"), "bin"), "directory of the paddock, paddock-guest and runsc to measure; also PADDOCK_BIN")
 	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work, project, projects, saves, scattered: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
-	flag.StringVar(&o.work, "work", "", "work, twocpus, drivers, clonework: kinds of work, with commas (default all)")
+	flag.StringVar(&o.work, "work", "", "work, drivers, clonework: kinds of work, with commas (default all)")
 	flag.StringVar(&o.project, "project", "", "projects: node or python (default both)")
-	flag.IntVar(&o.growthFrom, "growth-from", 10, "growth: the smaller count of sandboxes; the larger is ten times that")
-	flag.StringVar(&o.released, "released", ".tools/released-a443c8be", "released, paired, twocpus, wakeup, burstcpu, smallfiles: directory of the last release's programs, which scripts/released.sh builds")
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; many families need runsc")
 	flag.StringVar(&o.accel, "accel", "tcg", "accelerator of microVMs: kvm, or tcg for emulation")
 	flag.StringVar(&o.drivers, "drivers", strings.Join(allDrivers, ","), "drivers: those to compare with native work, with commas")
 	flag.IntVar(&o.rounds, "n", 11, "rounds; families whose rounds take seconds make at most 5")
 	flag.IntVar(&o.warmCreates, "warm-creates", 100, "warm: creates at each concurrency")
 	flag.BoolVar(&o.egress, "egress", false, "warm: give each sandbox an egress policy, which takes firewall rules")
-	flag.IntVar(&o.burstCPU, "burst", 100, "burstcpu: creates at once")
-	flag.Float64Var(&o.idleCores, "idle-cores", 0.1, "burstcpu: the machine counts as idle once it uses no more than this many cores")
-	flag.IntVar(&o.clones, "clones", 100, "clone: clones in one call")
 	flag.BoolVar(&o.unpacked, "unpacked", false, "interpreter: only unpack the template's packages, which is quicker but leaves Python's modules uncompiled")
 	flag.IntVar(&o.forkSize, "fork-size", 20, "fork: clones in one call")
 	flag.IntVar(&o.filesMiB, "files-mib", 1024, "files: size of the files in the snapshot, under runsc")
 	flag.IntVar(&o.smallFiles, "files", 50000, "files: number of small files in the snapshot, under microvm")
 	flag.IntVar(&o.saves, "saves", 100, "saves, scattered: snapshots after the first; largesaves takes at most 3")
 	flag.IntVar(&o.saveMiB, "save-mib", 256, "saves, scattered: size of the memory, and of the files; largesaves has ten times that")
-	flag.IntVar(&o.saveFiles, "save-files", 30000, "smallfiles: number of files")
 	flag.IntVar(&o.densityMiB, "density-mib", 8192, "density: memory to fill")
 	flag.IntVar(&o.steppers, "steppers", 16, "wake: sandboxes, on a host with memory for a quarter of them")
 	flag.DurationVar(&o.think, "think", 20*time.Second, "wake: time between the steps of a sandbox")
-	flag.IntVar(&o.cycles, "cycles", 5000, "leaks: create/kill cycles")
-	flag.IntVar(&o.killEvery, "kill-every", 50, "leaks: mean number of cycles between two kill -9 of the cubelet")
-	flag.DurationVar(&o.limit, "time", time.Hour, "density, leaks: stop creating after this time, and report what was done")
+	flag.DurationVar(&o.limit, "time", time.Hour, "density: stop creating after this time, and report what was done")
 	flag.Parse()
 	for word := range strings.SplitSeq(*levels, ",") {
 		n, err := strconv.Atoi(word)
@@ -150,7 +124,7 @@ func run(ctx context.Context) error {
 		}
 		o.levels = append(o.levels, n)
 	}
-	if min(o.rounds, o.growthFrom, o.warmCreates, o.burstCPU, o.clones, o.forkSize, o.filesMiB, o.smallFiles, o.saves, o.saveMiB, o.saveFiles, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
+	if min(o.rounds, o.warmCreates, o.forkSize, o.filesMiB, o.smallFiles, o.saves, o.saveMiB, o.densityMiB, slices.Min(o.levels)) < 1 {
 		return errors.New("every count and size must be at least 1")
 	}
 	if o.accel != "kvm" && o.accel != "tcg" {
@@ -160,7 +134,7 @@ func run(ctx context.Context) error {
 		return fmt.Errorf("-driver must be one of %s", strings.Join(allDrivers, ", "))
 	}
 	chosen := bench.Must(choose(*only, o.driver))
-	for _, dir := range []*string{&o.bin, &o.released, &o.peers} {
+	for _, dir := range []*string{&o.bin, &o.peers} {
 		*dir = bench.Must(filepath.Abs(*dir))
 	}
 	// A family that fails does not cost the figures of the others.

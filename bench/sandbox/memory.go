@@ -14,7 +14,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 )
 
-const mb = 1e6
+const (
+	mb       = 1e6
+	idleTime = 300 * time.Millisecond // passes before an idle sandbox's memory is read
+)
 
 // memory is what the cgroups of sandboxes are charged, in bytes: runtime, guest and kernel memory, less inactive file cache.
 func (r *rig) memory(ctx context.Context, ids ...string) (sum int64, err error) {

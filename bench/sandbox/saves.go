@@ -211,28 +211,6 @@ func measureLargeSaves(ctx context.Context, o options) {
 	})
 }
 
-// measureSmallFiles takes turns between this build and the last release.
-func measureSmallFiles(ctx context.Context, o options) {
-	c, released := contents{1 << 20, o.saveFiles, 2 << 10, 2 << 10}, o
-	released.bin = o.released
-	withSeries(ctx, o, c, func(ours *series) {
-		var cpu [2]samples
-		withSeries(ctx, released, c, func(theirs *series) {
-			for turn := range 2 * o.fewRounds() {
-				s := []*series{ours, theirs}[whose(turn)]
-				bench.Must(s.inSandbox(s.id).churn(ctx, "change"))
-				before := s.awaitIdle(ctx, "cubelet", s.id)
-				id := s.snapshot(ctx)
-				cpu[whose(turn)] = append(cpu[whose(turn)], s.awaitIdle(ctx, "cubelet", s.id)-before)
-				s.replaceLast(ctx, id)
-			}
-		}, "PADDOCK_SANDBOX_SUBNET=10.236.4.0/22")
-		o.ratio("sandbox.small_files_snapshot", cpu[0], cpu[1], fmt.Sprintf(
-			"CPU time of the cubelet, its commands and the sandbox for a later snapshot with %d files, over the last release; bound 1.1", c.files))
-		ours.reportCost(ctx, ".small_files")
-	}, "PADDOCK_SANDBOX_SUBNET=10.236.0.0/22")
-}
-
 // awaitIdle waits for the end of background work. It returns the CPU time that a process, its
 // finished children and a sandbox had used by then.
 func (r *rig) awaitIdle(ctx context.Context, process, id string) (used time.Duration) {
@@ -253,3 +231,6 @@ func (r *rig) awaitIdle(ctx context.Context, process, id string) (used time.Dura
 	}))
 	return used
 }
+
+// whose returns which of two sides has a turn, in the order ABBA.
+func whose(turn int) int { return (turn + turn/2) % 2 }

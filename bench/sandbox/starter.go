@@ -49,11 +49,7 @@ func (r *rig) starterFiles(ctx context.Context) tarball.Opener {
 
 // makeTemplateOf builds a template whose sandboxes can write 1 GiB.
 func (r *rig) makeTemplateOf(ctx context.Context, alias string, files tarball.Opener) {
-	r.makeTemplateWithDisk(ctx, alias, files, "1Gi")
-}
-
-func (r *rig) makeTemplateWithDisk(ctx context.Context, alias string, files tarball.Opener, disk string) {
 	image := r.image + "-" + alias
 	push(ctx, image, files)
-	r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: alias, WritableLayerSize: disk})
+	r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: alias, WritableLayerSize: "1Gi"})
 }

@@ -20,7 +20,6 @@ import (
 
 // result is what one size has given.
 type result struct {
-	upgrade             upgradeResult
 	requests            map[string]float64 // medians in milliseconds
 	idleMasters, idleDB float64            // in cores
 	recovery            map[string]time.Duration
@@ -32,14 +31,14 @@ type result struct {
 func growth(ctx context.Context, o options, db string) []bench.Figure {
 	var at [2]result
 	for i, size := range o.sizes {
-		bench.Check(bench.Try(fmt.Sprintf("%d sleeping sandboxes", size.Sleeping), func() { at[i] = measure(ctx, o, db, size, i == 0 && db == "mariadb") }))
+		bench.Check(bench.Try(fmt.Sprintf("%d sleeping sandboxes", size.Sleeping), func() { at[i] = measure(ctx, o, db, size) }))
 		log.Printf("%+v", at[i])
 	}
 	return figures(db, o.samples, at[0], at[1])
 }
 
-func measure(ctx context.Context, o options, db string, size scale.Size, serving bool) (r result) {
-	c := newCluster(ctx, o.released, db, size)
+func measure(ctx context.Context, o options, db string, size scale.Size) (r result) {
+	c := newCluster(ctx, o.paddock, db, size)
 	bench.Check(c.AddPrototype(ctx, c.masters[0].url))
 	c.awaitDeferred(ctx)
 	c.masters[0].stop(syscall.SIGTERM)
@@ -48,10 +47,14 @@ func measure(ctx context.Context, o options, db string, size scale.Size, serving
 	bench.Settle(c.dir)
 	sleepers := &sleepers{c: c}
 
-	log.Print("upgrading")
-	r.upgrade = c.upgrade(ctx, o, serving, sleepers)
+	// The rows were written past the counters, so the masters must count and sum them again.
+	bench.Check(c.Exec(ctx, `UPDATE installation SET counted_us = 0, summed_us = 0`))
+	c.serve(c.startMasters(ctx, o.paddock)...)
+	started := time.Now()
+	c.await(ctx, 250*time.Millisecond, `SELECT counted_us = 0 FROM installation`)
+	c.await(ctx, time.Second, `SELECT summed_us < ? FROM installation`, time.Now().Add(-4*time.Hour).UnixMicro())
 	log.Print("measuring")
-	sleep(ctx, time.Until(r.upgrade.started.Add(o.settleTime)))
+	sleep(ctx, time.Until(started.Add(o.settleTime)))
 	masters, database := c.cpu()
 	sleep(ctx, o.idleTime)
 	mastersNow, databaseNow := c.cpu()
@@ -176,15 +179,10 @@ func figures(db string, samples int, small, full result) []bench.Figure {
 			"masters and database: %.0f%% + %.0f%% of a core, over %.0f%% + %.0f%%", 100*full.idleMasters, 100*full.idleDB, 100*small.idleMasters, 100*small.idleDB)},
 		{Name: name("recovery_growth"), Value: recovery, Unit: "x", N: 1, Note: "until all hosts have reported, after an outage of the " + recoveryNote},
 		{Name: name("expired_early"), Value: float64(small.expiredEarly + full.expiredEarly), Unit: "count", N: 1, Note: "sandboxes whose timeout passed during those outages, and that were deleted"},
-		{Name: name("master_peak_mb"), Value: full.peakMB, Unit: "MB", N: 1, Note: fmt.Sprintf("from the upgrade on; %.0f MB at a tenth of the size", small.peakMB)},
-		{Name: name("migration_s"), Value: full.upgrade.migration.Seconds(), Unit: "s", N: 1, Note: fmt.Sprintf(
-			"until the new masters are ready; %.1f s at a tenth of the size; the counters are trusted %.0f s after finalizing", small.upgrade.migration.Seconds(), full.upgrade.counting.Seconds())},
+		{Name: name("master_peak_mb"), Value: full.peakMB, Unit: "MB", N: 1, Note: fmt.Sprintf("%.0f MB at a tenth of the size", small.peakMB)},
 	}
 	if db == "sqlite" {
 		return all
 	}
-	return append(all,
-		bench.Figure{Name: name("migration_blocks_s"), Value: full.upgrade.blocked.Seconds(), Unit: "s", N: 1, Note: "the slowest commit of a plain writer during the migration"},
-		bench.Figure{Name: name("upgrade_failed"), Value: float64(small.upgrade.failed), Unit: "count", N: int(small.upgrade.requests), Note: "requests without retries, while a tenth of the size is upgraded and finalized"},
-		bench.Figure{Name: name("database_mb"), Value: float64(full.tableMB), Unit: "MB", N: 1, Note: "the files of its tables"})
+	return append(all, bench.Figure{Name: name("database_mb"), Value: float64(full.tableMB), Unit: "MB", N: 1, Note: "the files of its tables"})
 }

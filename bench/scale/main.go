@@ -1,6 +1,6 @@
-// Command scale measures how the control plane's work grows with the size of an installation. It upgrades a filled
-// database of release 0.4.0, at a tenth of the full size and then at that size, and compares the two. The masters
-// are the real program with its default settings. The hosts are simulated, and share this process with the clients.
+// Command scale measures how the control plane's work grows with the size of an installation. It fills a database
+// to a tenth of the full size, and another to that size, and compares the two. The masters are the real program with
+// its default settings. The hosts are simulated, and share this process with the clients.
 package main
 
 import (
@@ -18,7 +18,7 @@ import (
 )
 
 type options struct {
-	paddock, released string // programs
+	paddock string // the program
 	plan
 }
 
@@ -27,7 +27,6 @@ type plan struct {
 	sizes      [2]scale.Size // to compare
 	samples    int           // of each request
 	each       int           // transitions of a round
-	mixedTime  time.Duration // for which the release serves alone, and then beside the new masters
 	settleTime time.Duration // covers the first full pass of a new master over the hosts
 	idleTime   time.Duration
 	outageTime time.Duration // longer than master.host_stale_after
@@ -37,7 +36,7 @@ func fullPlan(shrink int) plan {
 	return plan{
 		sizes:   [2]scale.Size{scale.Full.Part(10 * shrink), scale.Full.Part(shrink)},
 		samples: 300, each: 2000,
-		mixedTime: 10 * time.Second, settleTime: time.Minute, idleTime: time.Minute, outageTime: 20 * time.Second,
+		settleTime: time.Minute, idleTime: time.Minute, outageTime: 20 * time.Second,
 	}
 }
 
@@ -47,25 +46,23 @@ func smokePlan() plan {
 	return plan{
 		sizes:   [2]scale.Size{size.Part(10), size},
 		samples: 10, each: 128,
-		mixedTime: time.Second, idleTime: time.Second, outageTime: 2 * time.Second,
+		idleTime: time.Second, outageTime: 2 * time.Second,
 	}
 }
 
 func main() {
 	var o options
 	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
-	only := flag.String("only", "mariadb,sqlite,cycle,deletes", "the parts to measure: growth on mariadb or sqlite, idle cycles, or deletes and pruning")
+	only := flag.String("only", "mariadb,sqlite,deletes", "the parts to measure: growth on mariadb or sqlite, or deletes and pruning")
 	shrink := flag.Int("shrink", 1, "divide both sizes by this, up to 3")
 	smoke := flag.Bool("smoke", false, "use tiny sizes and short waits, which only show that the benchmark works")
 	flag.StringVar(&o.paddock, "paddock", "bin/paddock", "the program to measure")
-	flag.StringVar(&o.released, "released", ".tools/released-42bf08af/paddock", "the program of release 0.4.0, which scripts/released.sh builds with the argument bench")
 	flag.Parse()
 	log.SetFlags(log.Ltime)
 	bench.Main("bench/scale", func(ctx context.Context) error {
 		parts := map[string]func() []bench.Figure{
 			"mariadb": func() []bench.Figure { return growth(ctx, o, "mariadb") },
 			"sqlite":  func() []bench.Figure { return growth(ctx, o, "sqlite") },
-			"cycle":   func() []bench.Figure { return cycles(ctx, o) },
 			"deletes": func() []bench.Figure { return deletes(ctx, o) },
 		}
 		names := strings.Split(*only, ",")

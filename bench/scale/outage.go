@@ -17,7 +17,7 @@ func (c *cluster) awaitHosts(ctx context.Context, since time.Time) {
 // twentieth of the sleeping sandboxes. It returns the times until all hosts are ready, and how many of those sandboxes
 // were deleted.
 func (c *cluster) outages(ctx context.Context, o options, sleepers *sleepers) (recovery map[string]time.Duration, expired int64) {
-	defer c.load(ctx, sleepers, func(error) {})() // requests fail during an outage
+	defer c.load(ctx, sleepers)()
 	recovery = map[string]time.Duration{}
 	end, timeLeft := c.History+c.Sleeping, o.outageTime*3/4
 	outage := func(name string, begin, finish func()) {

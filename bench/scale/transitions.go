@@ -58,16 +58,8 @@ func median(all []cost, by func(cost) float64) cost {
 	return cost{}
 }
 
-// cycles compares the CPU time of an idle pause and a wake-up with that of release 0.4.0.
-func cycles(ctx context.Context, o options) []bench.Figure {
-	var costs [2]cost
-	for i, program := range []string{o.released, o.paddock} {
-		bench.Check(bench.Try(program, func() { costs[i] = newCluster(ctx, program, "mariadb", empty).cycle(ctx, o.each) }))
-	}
-	return []bench.Figure{{Name: "scale.cycle_cpu_vs_release", Value: costs[1].total() / costs[0].total(), Unit: "x", N: rounds, Note: fmt.Sprintf("%v, over %v", costs[1], costs[0])}}
-}
-
-func (c *cluster) cycle(ctx context.Context, each int) cost {
+// cycle lets idle sandboxes pause, and wakes them again.
+func (c *cluster) cycle(ctx context.Context, each int) {
 	type agent struct {
 		id     string
 		host   *cubelets.Host
@@ -99,12 +91,10 @@ func (c *cluster) cycle(ctx context.Context, each int) cost {
 		queues[i] = append(queues[i][1:], a)
 		return err
 	}
-	c.run(ctx, clients*agents, step) // warms up
-	var all []cost
+	c.run(ctx, clients*agents, step)
 	for range rounds {
-		all = append(all, c.run(ctx, each, step))
+		c.run(ctx, each, step)
 	}
-	return median(all, cost.total)
 }
 
 // deletes measures the history of sandboxes and of wake-ups, each in an installation of its own.

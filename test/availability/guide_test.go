@@ -13,7 +13,7 @@ import (
 
 func TestClusterGuide(t *testing.T) {
 	tier.Long(t)
-	s := site.Start(t, "")
+	s := site.Start(t)
 	s.AddAgent()
 	out := s.Shell(strings.Replace(s.Script("still here"), "sleep 20", "sleep 1", 1))
 	if strings.Count(out, "healthy") != len(s.Hosts) || !strings.HasSuffix(out, "still here\n") {

@@ -22,35 +22,16 @@ const root = "../.."
 var differences = []string{
 	"control.handover_ms.killed", "create.part_rest_ms.mariadb", "create.part_rest_ms.sqlite",
 	"portable.master_memory", "portable.host_memory", "portable.s3_master_memory", "portable.s3_host_memory",
-	"proxy.overhead_us", "sandbox.cubelet_overhead_ms", "sandbox.idle_growth_mb",
-	"sandbox.paired.rollback_added_ms", "sandbox.paired.rollback_files_added_ms",
+	"proxy.overhead_us", "sandbox.cubelet_overhead_ms",
 }
 
 // positive are the figures for which zero means that nothing was measured.
 var positive = []string{"scale.bytes_per_sandbox", "scale.bytes_per_wake"}
 
-func TestSandboxBenchmark(t *testing.T) {
-	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs the benchmarks' peers and images: run make test-all SHARD=benchmarks-sandbox")
-	}
-	runAll(t, sandboxRuns)
-}
-
-func TestE2BBenchmark(t *testing.T) {
-	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs the benchmarks' peers and images: run make test-all SHARD=benchmarks-e2b")
-	}
-	runAll(t, e2bRuns)
-}
-
-func TestOtherBenchmarks(t *testing.T) {
+func TestBenchmarks(t *testing.T) {
 	if os.Getenv("TEST_REAL") == "" {
 		t.Skip("needs the benchmarks' peers and images: run make test-all SHARD=benchmarks")
 	}
-	runAll(t, otherRuns)
-}
-
-func runAll(t *testing.T, runs []run) {
 	dir := t.TempDir()
 	for _, r := range runs {
 		t.Run(r.name(), func(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"github.com/paddock-dev/paddock/test/testkit"
 )
 
-// hasRun reports whether the tables run a program with a part of -only, or at all if part is empty.
+// hasRun reports whether the table runs a program with a part of -only, or at all if part is empty.
 func hasRun(program, part string) bool {
-	return slices.ContainsFunc(slices.Concat(sandboxRuns, e2bRuns, otherRuns), func(r run) bool {
+	return slices.ContainsFunc(runs, func(r run) bool {
 		return r.program == program && (part == "" || slices.Contains(strings.Split(r.only, ","), part))
 	})
 }

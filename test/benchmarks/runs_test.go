@@ -26,15 +26,13 @@ func (r run) arguments() []string {
 	return args
 }
 
-var sandboxRuns = []run{
+var runs = []run{
 	{"sandbox", "cold", "-n 1", "sandbox.create_cold_vs_runtime sandbox.create_cold_vs_runtime_ready sandbox.exec_vs_runtime sandbox.delete_p50_ms"},
 	{"sandbox", "warm", "-n 1 -concurrent 1,2 -warm-creates 2", "sandbox.create_warm_p50_ms sandbox.create_warm_p99_ms sandbox.create_warm_p50_ms.c2"},
-	{"sandbox", "burst", "-n 1", "sandbox.burst_vs_single"},
 	{"sandbox", "first", "-n 1", "sandbox.first_command_vs_exec"},
 	{"sandbox", "containerd", "-n 1", "sandbox.first_command_vs_containerd.cold sandbox.first_command_vs_containerd.warm"},
 	{"sandbox", "work", "-n 1 -work python", "sandbox.work_vs_native.python"},
 	{"sandbox", "projects", "-n 1 -project python", "sandbox.project_vs_runc sandbox.project_peer_vs_runc sandbox.project_vs_stock"},
-	{"sandbox", "twocpus", "-n 1 -work python", "sandbox.work_two_cpus_vs_release.python"},
 	{"sandbox", "drivers", "-n 1 -work python -drivers oci", "sandbox.driver_vs_native.oci.python"},
 	{"sandbox", "fork", "-n 1 -fork-size 2", "sandbox.clone_vs_cold sandbox.clone_vs_cold_sustained"},
 	{"sandbox", "share", "-n 1", "sandbox.clone_memory_share"},
@@ -43,47 +41,30 @@ var sandboxRuns = []run{
 		sandbox.later_restore_vs_first sandbox.clone_memory_share_later sandbox.snapshot_cubelet_mb`},
 	{"sandbox", "scattered", "-n 1 -saves 2 -save-mib 8", "sandbox.later_snapshot_disk.scattered sandbox.later_snapshot_vs_stock.scattered"},
 	{"sandbox", "largesaves", "-n 1 -saves 1 -save-mib 1", "sandbox.later_snapshot_disk.large sandbox.later_snapshot_ms.large"},
-	{"sandbox", "smallfiles", "-n 1 -save-files 200", "sandbox.small_files_snapshot"},
 	{"sandbox", "project", "-n 1", "sandbox.fork_project_vs_runtime"},
 	{"sandbox", "clonework", "-n 1 -work python", "sandbox.clone_work_vs_cold.python"},
 	{"sandbox", "interpreter", "-n 1 -unpacked", "sandbox.interpreter_vs_cold"},
 	{"sandbox", "resume", "-n 1", "sandbox.resume_large_vs_small sandbox.pause_large_ms"},
-	{"sandbox", "growth", "-n 1 -growth-from 1", "sandbox.create_growth sandbox.list_growth sandbox.fork_growth"},
 	{"sandbox", "restore", "-n 1", "sandbox.restore_vs_cold sandbox.restore_vs_cold_slow sandbox.snapshot_ms sandbox.pause_ms sandbox.resume_ms"},
-	{"sandbox", "clone", "-n 1 -clones 2", "sandbox.clone_2_wall_ms"},
 	{"sandbox", "idle", "-n 1", "sandbox.idle_overhead_mb sandbox.idle_runtime_mb"},
 	{"sandbox", "wake", "-n 1 -steppers 4 -think 100ms", "sandbox.wake_vs_cold"},
 	{"sandbox", "density", "-n 1 -density-mib 64 -time 10s", "sandbox.density"},
 	{"sandbox", "proxy", "-n 1", "proxy.overhead_us proxy.throughput_vs_direct"},
-	{"sandbox", "released", "-n 1", "sandbox.idle_growth_mb sandbox.exec_first_vs_released"},
-	{"sandbox", "paired", "-n 1", `sandbox.paired.create_cold sandbox.paired.create_warm sandbox.paired.exec sandbox.paired.wake
-		sandbox.paired.rollback_added_ms sandbox.paired.rollback_files_added_ms`},
-	{"sandbox", "wakeup", "-n 1", "sandbox.wake_vs_release"},
-	{"sandbox", "burstcpu", "-n 1 -burst 2 -idle-cores 10000", "sandbox.burst_cpu_vs_release"},
-	{"sandbox", "leaks", "-cycles 6 -kill-every 3", "sandbox.leaks"},
 	{"sandbox", "boot", "-driver microvm -n 1", "sandbox.create_vs_boot sandbox.create_first_ms"},
 	{"sandbox", "share", "-driver microvm -n 1", "sandbox.clone_memory_share"},
 	{"sandbox", "files", "-driver microvm -n 1 -files 100", "sandbox.restore_files_vs_empty sandbox.snapshot_files_ms"},
-}
 
-var e2bRuns = []run{
 	{"e2b", "e2b", "-n 1 -burst 2 -stored 1000", "e2b.create_vs_native e2b.burst_failed e2b.list_growth"},
-	{"e2b", "paired", "-n 1", "e2b.paired.command e2b.paired.create"},
 	{"e2b", "python", "-n 1", "python.first_command_vs_e2b"},
-	{"e2b", "compose", "-n 1", "python.compose_warm_vs_cold python.compose_cold_vs_release python.compose_warm_vs_release python.compose_template_mb"},
+	{"e2b", "compose", "-n 1", "python.compose_warm_vs_cold python.compose_template_mb"},
 	{"e2b", "desktop", "-desktops 1", "desktop.fork_vs_cold desktop.clone_memory_share"},
 	{"e2b", "job", "-tasks 2", "evals.cold_job_vs_docker evals.job_vs_docker evals.oci_job_vs_docker"},
-}
 
-var otherRuns = []run{
 	{"availability", "deploy", "-smoke", "availability.deploy_failed availability.deploy_sdk_failed"},
-	{"availability", "upgrade", "-smoke", "availability.upgrade_failed availability.upgrade_sdk_failed"},
 	{"availability", "failover", "-smoke", "availability.failover_failed availability.failover_sdk_failed availability.failover_heartbeats availability.lost_writes"},
 	{"availability", "streams", "-smoke", "availability.streams_master_mb availability.streams_proxy_mb availability.streams_cubelet_mb"},
 
-	{"build", "", "-n 1 -context-mib 1", "build.vs_buildah build.cached_vs_cold build.cached_cpu_vs_release build.peak_mb"},
-
-	{"console", "", "-n 1 -stored 110 -log-minutes 1", "console.first_load_kb console.log_memory_growth console.list_growth"},
+	{"build", "", "-n 1 -context-mib 1", "build.vs_buildah build.cached_vs_cold build.peak_mb"},
 
 	{"control", "", "-n 1 -span 100ms", `control.fenced_writes_vs_commits.mariadb control.fenced_writes_vs_commits.sqlite control.fence_vs_commits.mariadb
 		control.parallel_speedup.mariadb control.projects_vs_siblings.mariadb control.handover_ms.released control.handover_ms.killed
@@ -103,8 +84,6 @@ var otherRuns = []run{
 	{"egress", "", "-n 1 -duration 200ms -open 2 -creates 1", `egress.passthrough_vs_direct egress.inject_vs_mitmproxy egress.memory egress.upstream_vs_direct
 		egress.upstream_memory egress.create_without_rules egress.replay_vs_mirror egress.replay_mb egress.replay_trial_vs_live`},
 
-	{"jobs", "", "-n 1 -each 2 -reads 100ms", "templates.status_per_s templates.submit_vs_commit"},
-
 	{"kube", "", "-n 100", "scheduler.vs_kube.300 scheduler.vs_kube.10000 scheduler.vs_kube_sampled.10000"},
 
 	{"portable", "dir", "-n 1 -mib 64", `portable.durable_vs_copy portable.resume_vs_copy portable.local_pause portable.second_upload_share
@@ -114,15 +93,15 @@ var otherRuns = []run{
 
 	{"rootfs", "minbase", "-n 1", "rootfs.vs_classic.minbase rootfs.vs_bound.minbase rootfs.peak_mb.minbase rootfs.size_overhead.minbase rootfs.reproducible"},
 
-	{"runs", "direct,events,concurrent,thread", "-n 1 -concurrent 2 -records 100", "runs.vs_direct runs.event_ms runs.concurrent runs.thread_records_per_s"},
+	{"runs", "direct,events", "-n 1", "runs.vs_direct runs.event_ms"},
 	{"runs", "setup", "-setups 1", "runs.cached_setup_vs_cold runs.cached_start_vs_agent"},
 	{"runs", "upload,publish", "-history 1 -publishes 1", "runs.second_upload_share runs.upload_client_mb runs.publish_vs_push runs.publish_cloud_mb"},
 
 	{"scale", "mariadb", "-smoke", `scale.request_growth scale.idle_cpu_growth scale.recovery_growth scale.expired_early scale.master_peak_mb
-		scale.migration_s scale.migration_blocks_s scale.upgrade_failed scale.database_mb`},
+		scale.database_mb`},
 	{"scale", "sqlite", "-smoke", `scale.request_growth.sqlite scale.idle_cpu_growth.sqlite scale.recovery_growth.sqlite scale.expired_early.sqlite
-		scale.master_peak_mb.sqlite scale.migration_s.sqlite`},
-	{"scale", "cycle,deletes", "-smoke", "scale.cycle_cpu_vs_release scale.deletes_vs_creates scale.prune_vs_writes scale.bytes_per_sandbox scale.bytes_per_wake"},
+		scale.master_peak_mb.sqlite`},
+	{"scale", "deletes", "-smoke", "scale.deletes_vs_creates scale.prune_vs_writes scale.bytes_per_sandbox scale.bytes_per_wake"},
 
 	{"scheduler", "", "-n 100", `scheduler.exact_per_s.300 scheduler.exact_per_s.50000 scheduler.p99_us.50000 scheduler.few_templates_per_s.50000
 		scheduler.regret scheduler.stranded.highest scheduler.stranded_small.highest`},
@@ -133,6 +112,4 @@ var otherRuns = []run{
 	{"templates", "evaluation", "-tasks 2 -unshared 0", `templates.sibling_cpu_vs_first templates.host_disk_vs_unique templates.page_cache_vs_read
 		templates.fetch_vs_link templates.sibling_start_vs_first templates.download_share templates.evaluation_role_memory`},
 	{"templates", "large", "-large-mb 20", "templates.large_role_memory"},
-
-	{"volume", "", "-n 1 -mib 8", "volume.ext4.write volume.xfs.read volume.btrfs.sync"},
 }

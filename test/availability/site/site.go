@@ -53,12 +53,12 @@ type Site struct {
 	adapt *strings.Replacer
 }
 
-// Start follows the guide. release is empty for this build.
-func Start(tb testing.TB, release string) *Site {
+// Start follows the guide.
+func Start(tb testing.TB) *Site {
 	tb.Helper()
 	dir := networktest.TempDir(tb, "host0", "host1")
 	s := &Site{tb: tb, CertificateFile: dir + "/etc/traefik/tls.crt"}
-	s.Cluster = cluster.Prepare(tb, cluster.Options{Dir: dir, Release: release, Defaults: true})
+	s.Cluster = cluster.Prepare(tb, cluster.Options{Dir: dir, Defaults: true})
 	s.Env = append(os.Environ(), "PATH="+s.Bin+":"+os.Getenv("PATH"), "HOME="+dir, "XDG_CONFIG_HOME="+dir)
 	s.addNetwork()
 	s.startServices()
