@@ -25,8 +25,8 @@ def test_settings_and_names(client: Client) -> None:
         with client.create(image=IMAGE, name=name, reuse=True) as reused:
             assert reused.name == name
         assert client.get(name).id == reused.id == box.id
-        for wrong in {"cpu": "500m"}, {"memory": 512}:
-            with pytest.raises(InvalidError, match=f"'{next(iter(wrong))}' must be "):
+        for named, wrong in ("cpu must be a number", {"cpu": "500m"}), ("mem", {"memory": 512}):
+            with pytest.raises(InvalidError, match=named):
                 client.create(image=IMAGE, **wrong)
         with pytest.raises(ConflictError, match="already_exists"):
             client.create(image=IMAGE, name=name)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Literal
 
 from . import _context, _create, _recordings, _runs, _wire, models
-from ._arguments import AnyPath, CommandLine, Data, Environment, checked
+from ._arguments import AnyPath, CommandLine, Data, Environment
 from ._build import AsyncBuild
 from ._errors import UnavailableError, invalid
 from ._forks import delete_snapshot, snapshot_id
@@ -18,10 +18,9 @@ from ._runs import AsyncRun
 from ._sandbox import AsyncSandbox
 from ._sources import to_bytes
 from ._tasks import Backoff
-from ._wire import decode, size_bytes, whole
+from ._wire import decode, size_bytes, texts, whole
 
 
-@checked
 class AsyncClient:
     """A client of one master. Times are seconds, `cpu` is cores, and sizes are strings such as "512Mi" or "4Gi".
 
@@ -102,6 +101,7 @@ class AsyncClient:
         """
         if sum(source is not None for source in (template, image, snapshot)) != 1:
             raise invalid("a sandbox needs exactly one source", "pass a template, image or snapshot")
+        capabilities, args = texts(capabilities), None if args is None else texts(args)
         container = _wire.container(cpu, memory, shm, command, cwd, user, capabilities) | _wire.encode({"args": args})
         body = {
             "template_id": template,
@@ -115,7 +115,7 @@ class AsyncClient:
             "on_timeout": on_timeout,
             "auto_resume": auto_resume,
             "idle_pause_ms": -1 if idle_pause == math.inf else whole("idle_pause", idle_pause, 1000),
-            "create_time_env_vars": env,
+            "create_time_env_vars": _wire.variables(env) or None,
             "labels": labels,
             "exposed_ports": ports,
             "cube_network_config": network,
@@ -124,12 +124,13 @@ class AsyncClient:
             "driver": driver,
             **_wire.registry_login(registry_auth),
         }
-        if recording := _recordings.mount(record, replay, live):
+        if recording := _recordings.mount(record, replay, texts(live)):
             body |= {"named_volumes": [*(volumes or ()), recording], "cube_network_config": _recordings.with_all_domains(network)}
             if not recording.read_only:
                 await _recordings.provide_volume(self._http, recording.name)
         if "security_context" in container and image is None:
-            await _create.check_security(self._http, body, user, capabilities or [])
+            body = _wire.encode(body)  # The body is sent twice, and may contain an iterator.
+            await _create.check_security(self._http, body, user, capabilities)
 
         async def accept(answer: Json) -> AsyncSandbox:
             _create.check_honored(answer)
@@ -146,7 +147,8 @@ class AsyncClient:
 
     async def sandboxes(self, *, labels: Mapping[str, object] | None = None, states: Sequence[str] | None = None) -> list[AsyncSandbox]:
         """Returns the sandboxes that have all of `labels`, newest first. Without `states`, it omits terminated ones."""
-        found = await self._http.pages("/cube/sandbox/list", label=[f"{key}={value}" for key, value in (labels or {}).items()], state=states)
+        selectors = [f"{key}={value}" for key, value in (labels or {}).items()]
+        found = await self._http.pages("/cube/sandbox/list", label=selectors, state=texts(states))
         return [AsyncSandbox(self._http, info, caution="although it did not create it; call delete() if you mean that") for info in found]
 
     async def queue(self) -> list[models.WaitingCreates]:
@@ -217,11 +219,11 @@ class AsyncClient:
             {"target": target, "args": args, "no_cache": no_cache or None, "registry": registry}
             | {"cpu": _wire.cores(build_cpu), "memory": build_memory, "disk": build_disk, "network": build_network}
         )
-        overrides = _wire.container(cpu, memory, shm, command, cwd, user, capabilities)
+        overrides = _wire.container(cpu, memory, shm, command, cwd, user, texts(capabilities))
         if maximum := _wire.encode({"cpu": _wire.cores(max_cpu), "mem": max_memory}):
             overrides["max_resources"] = maximum
         if env:
-            overrides["envs"] = [{"key": key, "value": value} for key, value in env.items()]
+            overrides["envs"] = [{"key": key, "value": value} for key, value in _wire.variables(env).items()]
         body: Json = {
             "requestID": _wire.request_id(),
             "alias": alias,
@@ -269,7 +271,7 @@ class AsyncClient:
         `types` are such as "sandbox.paused" or "sandbox", and `subject` is an object's ID. With `follow`, it then waits
         for new events, also through an outage.
         """
-        backoff, limit = Backoff(), 1000
+        backoff, limit, types = Backoff(), 1000, texts(types)
         while True:
             position: Json = {"after": after, "wait": 25 if follow else None} if after else {"oldest_first": "true"}
             try:

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 
 from . import _sources
-from ._arguments import Data, Source, checked
+from ._arguments import Data, Source
 from ._command import Command, Watch
 from ._errors import CommandError, CommandTimeoutError, WaitTimeoutError, invalid
 from ._output import Line, LineSplitter, Output, Result
@@ -16,7 +16,6 @@ from ._tasks import background, call_back, finish, warn
 MAX_OUTPUT = 16 << 20
 
 
-@checked
 class AsyncProcess:
     """A running command, from `Sandbox.start` or `Sandbox.attach`. Iterate over it, or over `lines()`, for its output.
 

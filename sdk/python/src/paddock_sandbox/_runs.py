@@ -9,7 +9,7 @@ from contextlib import aclosing
 from pathlib import Path
 
 from . import models
-from ._arguments import AnyPath, checked
+from ._arguments import AnyPath
 from ._errors import NotFoundError, PaddockError, from_detail, unavailable
 from ._http import Interrupted, Json, Repeat, Response, Transport, segment
 from ._repository.source import resolve
@@ -61,7 +61,6 @@ async def _events(response: Response) -> AsyncIterator[tuple[bytes, Json]]:
                 name, data = b"", b""
 
 
-@checked
 class AsyncRun:
     """An agent's work on a repository, from `Client.start_run`. It continues if its client goes away."""
 

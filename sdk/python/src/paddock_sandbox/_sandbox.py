@@ -13,11 +13,11 @@ from typing import Any, Literal
 from urllib.parse import urlsplit
 
 from . import _sources, _transfer, models
-from ._arguments import AnyPath, CommandLine, Environment, Source, checked
+from ._arguments import AnyPath, CommandLine, Environment, Source
 from ._build import AsyncBuild
 from ._command import Command, Watch, send_signal
 from ._create import create
-from ._errors import CommandError, ConflictError, InvalidError, NotFoundError, PaddockError, from_detail, invalid, unavailable
+from ._errors import CommandError, ConflictError, InvalidError, NotFoundError, PaddockError, from_detail, invalid, unavailable, wrong_type
 from ._forks import Clones, Snapshot, snapshot_id, take_snapshot
 from ._forward import AsyncForward, wait_for_port
 from ._http import Interrupted, Json, Repeat, Response, Transport
@@ -26,12 +26,11 @@ from ._process import MAX_OUTPUT, AsyncProcess, communicate, connected
 from ._shutdown import Owner, main_thread_has_ended
 from ._socket import Socket
 from ._tasks import finish, warn
-from ._wire import argv, cores, decode, encode, lifetime, request_id, size_bytes, text, whole
+from ._wire import argv, cores, decode, encode, lifetime, request_id, size_bytes, text, texts, variables, whole
 
 _LONGEST_COMMAND = 24 * 3600
 
 
-@checked
 class AsyncSandbox:
     """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it, unless `keep` is set or `reuse` has found it.
 
@@ -122,6 +121,7 @@ class AsyncSandbox:
         bytes of each stream, and `on_line` gets each line of both streams as it arrives. If the connection is lost,
         the command continues and the call reattaches.
         """
+        stdin = None if stdin is None else _sources.accept(stdin)
         async with await self.start(command, cwd=cwd, user=user, env=env, stdin=stdin is not None, timeout=timeout) as process:
             result = await communicate(process, stdin, max_output, on_line)
         if check and result.exit_code:
@@ -142,6 +142,8 @@ class AsyncSandbox:
         timeout: float | None = None,
     ) -> AsyncProcess:
         """Starts a command as `run` does, to stream its output and, with `stdin=True`, its input."""
+        if stdin not in (True, False, None):  # The command would wait for input that never comes.
+            raise wrong_type("the stdin of start()", "a bool", type(stdin).__name__)
         return await self._start(self._command(command, cwd, user, env), stdin, timeout)
 
     async def _start(self, request: Json, stdin: bool, timeout: float | None, patient: bool = False) -> AsyncProcess:
@@ -210,7 +212,7 @@ class AsyncSandbox:
 
     async def write(self, path: AnyPath, data: Source, *, user: str | int | None = None, mode: int | None = None) -> None:
         """Writes a file, and creates its parent directories. Text is written as UTF-8. `mode` is for a new file."""
-        content = _sources.content(data)
+        content = _sources.content(_sources.accept(data))
         await _transfer.put(self._http, await self._locate(path, user) | {"mode": None if mode is None else f"{mode:o}"}, content)
 
     async def listdir(self, path: AnyPath, *, user: str | int | None = None) -> list[models.DirectoryEntry]:
@@ -242,7 +244,7 @@ class AsyncSandbox:
 
         `exclude` has patterns as in .dockerignore, such as ".git" or "**/*.pyc".
         """
-        await _transfer.upload(self._http, await self._locate(target, user), os.fsdecode(source), exclude)
+        await _transfer.upload(self._http, await self._locate(target, user), os.fsdecode(source), texts(exclude))
 
     async def download(
         self,
@@ -348,7 +350,8 @@ class AsyncSandbox:
         self._info = decode(models.SandboxInfo, answer.get("sandbox"))
 
     def _command(self, command: CommandLine, cwd: AnyPath | None, user: str | int | None, env: Environment | None) -> Json:
-        return dict(encode({"sandbox_id": self.id, "command": argv(command), "cwd": cwd, "user": None if user is None else str(user), "envs": env}))
+        options = {"cwd": None if cwd is None else text(cwd), "user": None if user is None else str(user), "envs": variables(env) or None}
+        return dict(encode({"sandbox_id": self.id, "command": argv(command), **options}))
 
     def _file(self, path: AnyPath, user: str | int | None) -> Json:
         return {"sandbox_id": self.id, "path": text(path), "user": None if user is None else str(user)}

@@ -10,7 +10,7 @@ import sys
 import threading
 from collections.abc import AsyncIterator
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from ._arguments import Data, Readable, Source
 from ._errors import invalid, wrong_type
@@ -20,9 +20,20 @@ from ._tasks import in_thread
 _CHUNK = 1 << 20
 
 
+def accept(source: Any) -> Source:
+    """Returns a str, bytes, a view of any other bytes-like object, or a stream."""
+    with suppress(TypeError):
+        return source if isinstance(source, str | bytes) else memoryview(source)
+    if not hasattr(source, "read"):
+        raise wrong_type("data", "a str, a bytes-like object or a text or binary stream", type(source).__name__)
+    return cast(Readable, source)
+
+
 def to_bytes(data: Data) -> bytes:
     """Encodes text as UTF-8. It copies a buffer, so that a later change of the buffer does not affect the call."""
-    return data.encode() if isinstance(data, str) else bytes(data)
+    if isinstance(data, str):
+        return data.encode()
+    return data if isinstance(data, bytes) else bytes(memoryview(data))  # Without the view, a number would become that many zeros.
 
 
 def _descriptor_that_may_block(stream: Readable) -> int | None:

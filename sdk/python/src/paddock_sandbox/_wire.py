@@ -13,7 +13,7 @@ from numbers import Integral, Real
 from pathlib import PurePath
 from typing import Any, TypeVar
 
-from ._arguments import AnyPath, CommandLine
+from ._arguments import AnyPath, CommandLine, Environment
 from ._errors import invalid, unavailable, wrong_type
 
 T = TypeVar("T")
@@ -46,6 +46,8 @@ def decode(model: type[T], value: Any) -> T:
 
 def text(value: AnyPath) -> str:
     """Returns a name, an argument or a path for a sandbox. The API carries only Unicode, and would silently replace anything else."""
+    if not isinstance(value, str | bytes | os.PathLike):
+        raise wrong_type("a path, an argument or a variable", "a str, bytes or a path", type(value).__name__)
     given = value.as_posix() if isinstance(value, PurePath) else os.fspath(value)
     if isinstance(given, str) and given.isascii():
         return given
@@ -53,6 +55,17 @@ def text(value: AnyPath) -> str:
         return (given.encode(errors="surrogateescape") if isinstance(given, str) else given).decode()
     except UnicodeError:  # The message omits the text, which may be a secret.
         raise invalid("a name, an argument or a variable is not valid UTF-8", "pass other bytes in a file or as the command's input") from None
+
+
+def texts(values: AnyPath | Iterable[AnyPath] | None) -> list[str]:
+    """A lone string is one item, and not a list of characters."""
+    if values is None:
+        return []
+    return [text(value) for value in values] if isinstance(values, Iterable) and not isinstance(values, str | bytes) else [text(values)]
+
+
+def variables(env: Environment | None) -> dict[str, str]:
+    return {text(name): text(value) for name, value in (env or {}).items() if value is not None}
 
 
 def encode(value: Any) -> Any:
@@ -80,6 +93,8 @@ def whole(name: str, amount: float | None, per_unit: int = 1) -> int | None:
     """Rounds up, because zero has a meaning of its own in the API."""
     if amount is None:
         return None
+    if not hasattr(amount, "__float__"):
+        raise wrong_type(name, "a number", type(amount).__name__)
     if not 0 < amount < math.inf:
         raise invalid(f"{name} is {amount!r}", "pass a positive number")
     return max(1, math.ceil(round(amount * per_unit, 6)))
@@ -106,7 +121,7 @@ def argv(command: CommandLine) -> list[str]:
     """A string is for the shell, and a lone path is a program."""
     if isinstance(command, str | bytes):
         return ["/bin/sh", "-c", text(command)]
-    return [text(command)] if isinstance(command, os.PathLike) else [text(argument) for argument in command]
+    return texts(command)
 
 
 def container(
@@ -127,11 +142,11 @@ def container(
     settings = {
         "resources": encode({"cpu": cores(cpu), "mem": memory, "shm": shm}) or None,
         "command": None if command is None else argv(command),
-        "working_dir": cwd,
+        "working_dir": None if cwd is None else text(cwd),
         "security_context": security or None,
     }
     return dict(encode(settings))
 
 
 def registry_login(auth: tuple[str, str] | None) -> dict[str, str]:
-    return {"registry_username": auth[0], "registry_password": auth[1]} if auth else {}
+    return dict(zip(("registry_username", "registry_password"), texts(auth), strict=True)) if auth else {}
