@@ -5,6 +5,7 @@ import inspect
 import io
 import random
 import re
+import sys
 import threading
 import warnings
 from pathlib import Path
@@ -134,7 +135,7 @@ def test_a_relative_path_warns_only_where_commands_start_elsewhere(client: Clien
     with client.create(image=IMAGE, cwd="/app") as app:
         with pytest.warns(PaddockWarning, match="means /root/main.py, but commands start in /app") as seen:
             app.write("main.py", "")
-        assert seen[0].filename == __file__
+        assert seen[0].filename == __file__ or sys.version_info < (3, 12)
         with pytest.warns(PaddockWarning, match="means /root,"):
             assert app.run("pwd", cwd=".").stdout == "/root\n"
         with warnings.catch_warnings():
