@@ -118,7 +118,7 @@ def check(case: Case, client: Client, relay: Relay, directory: Path) -> None:
         assert expected.get(case.fault, "returned") in outcome, report
 
 
-@pytest.mark.parametrize("case", KNOWN + draw(15), ids=str)
+@pytest.mark.parametrize("case", [*KNOWN, Case("snapshot", "last finalizer", "none"), *draw(15)], ids=str)
 def test_a_few_combinations(case: Case, client: Client, box: Sandbox, relay: Relay, tmp_path: Path) -> None:
     check(case, client, relay, tmp_path)
 

@@ -13,6 +13,7 @@ from numbers import Integral, Real
 from pathlib import PurePath
 from typing import Any, TypeVar
 
+from . import models
 from ._arguments import AnyPath, CommandLine, Environment
 from ._errors import invalid, unavailable, wrong_type
 
@@ -21,7 +22,7 @@ T = TypeVar("T")
 
 @cache
 def _fields(model: Any) -> list[tuple[str, str, Any]]:
-    hints = typing.get_type_hints(model)
+    hints = typing.get_type_hints(model, vars(models))  # In a late finalizer, the module is no longer in `sys.modules`.
     return [(f.name, f.metadata.get("json", f.name), hints[f.name]) for f in dataclasses.fields(model)]
 
 
