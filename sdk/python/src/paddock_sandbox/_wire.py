@@ -71,7 +71,7 @@ def variables(env: Environment | None) -> dict[str, str]:
 
 def encode(value: Any) -> Any:
     """Returns JSON's types. Fields that are None are left out."""
-    if value is None or isinstance(value, bool):
+    if value is None or isinstance(value, int | float):  # In a late finalizer, `Real` may have forgotten these types.
         return value
     if isinstance(value, str | bytes | os.PathLike):
         return text(value)
