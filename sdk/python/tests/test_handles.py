@@ -180,8 +180,8 @@ import atexit, contextlib, sys
 atexit.register(lambda: print(last.run("echo still there").stdout))
 from paddock_sandbox import Client
 
-def create(name, keep=None):
-    return Client().create(image=sys.argv[1], keep=keep, labels={"exit": sys.argv[2], "kind": name})
+def create(name):
+    return Client().create(image=sys.argv[1], labels={"exit": sys.argv[2], "kind": name})
 
 def unfinished():
     with contextlib.ExitStack() as stack:
@@ -189,20 +189,19 @@ def unfinished():
 
 with contextlib.ExitStack() as stack:
     stack.enter_context(create("popped"))
-    stack.callback(create("kept", keep=True).delete)
     stack.pop_all()
 generator = unfinished()
 last = next(generator)
 """
 
 
-def test_the_exit_waits_for_earlier_atexit_functions_and_finishes_open_blocks(client: Client, box: Sandbox) -> None:
+def test_the_exit_waits_for_earlier_atexit_functions_and_respects_pop_all(client: Client, box: Sandbox) -> None:
     label = unique()
     done = subprocess.run([sys.executable, "-c", AT_EXIT, IMAGE, label], env=child_environment(), capture_output=True, text=True)
     left = client.sandboxes(labels={"exit": label})
     for sandbox in left:
         sandbox.delete()
-    assert (done.stdout.strip(), done.stderr, [sandbox.info.labels["kind"] for sandbox in left]) == ("still there", "", ["kept"])
+    assert (done.stdout.strip(), done.stderr, [sandbox.info.labels["kind"] for sandbox in left]) == ("still there", "", ["popped"])
 
 
 IN_A_DEBUG_LOG = """

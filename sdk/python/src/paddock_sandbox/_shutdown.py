@@ -9,9 +9,10 @@ import os
 import signal
 import sys
 import threading
+import weakref
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from types import ModuleType
+from types import FrameType, ModuleType
 
 from ._errors import ConflictError, NotFoundError, PaddockError
 from ._loop import run_here
@@ -54,6 +55,21 @@ def exiting() -> PaddockError:
     return ConflictError("state_conflict", "the program is exiting", "wait for this thread before the program ends")
 
 
+def _is_in_a_block() -> Callable[[], bool]:
+    """Returns a function that tells whether the block that is being entered still counts.
+
+    After `ExitStack.pop_all`, the program has chosen not to leave that block, and expects the object to remain.
+    Only the stack shows that, and `pop_all` cannot be made to raise, so without this the exit would silently delete it.
+    """
+    frame: FrameType | None = sys._getframe()
+    while frame and frame.f_globals.get("__name__", "").partition(".")[0] == __package__:
+        frame = frame.f_back
+    if not frame or frame.f_globals.get("__name__") != "contextlib" or frame.f_code.co_name not in ("enter_context", "enter_async_context"):
+        return lambda: True
+    stack, callbacks = weakref.ref(frame.f_locals["self"]), weakref.ref(frame.f_locals["self"]._exit_callbacks)
+    return lambda: callbacks() is not None and getattr(stack(), "_exit_callbacks", None) is callbacks()
+
+
 class Cleanup:
     """Something that an open `with` block or an unfinished call must remove. If the program exits first, that removes it.
 
@@ -62,6 +78,7 @@ class Cleanup:
 
     def __init__(self, subject: str, work: Callable[[], Awaitable[object]], early: bool = False) -> None:
         self.subject, self._work, self.early = subject, work, early
+        self.is_due_at_exit = _is_in_a_block()
         _owed[self] = os.getpid()
         if is_left_behind():
             raise exiting()
@@ -116,7 +133,8 @@ class Owner:
 
 
 def _still_owed(only_early: bool) -> list[Cleanup]:
-    return [cleanup for cleanup, process in _owed.copy().items() if process == os.getpid() and (cleanup.early or not only_early)]
+    own = [cleanup for cleanup, process in _owed.copy().items() if process == os.getpid()]
+    return [cleanup for cleanup in own if cleanup.is_due_at_exit() and (cleanup.early or not only_early)]
 
 
 async def _clean_up(only_early: bool) -> None:
