@@ -5,11 +5,11 @@ import (
 	"errors"
 	"io"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/compression"
-	"github.com/paddock-dev/paddock/internal/templates/rootfs/inflate"
 )
 
 // readAhead is the size of the read buffer for a compressed layer.
@@ -145,8 +145,9 @@ func (d *decompressor) Close() error {
 
 // gzipReader reads concatenated gzip members and rejects trailing data.
 type gzipReader struct {
-	src *bufio.Reader
-	gz  *inflate.Reader
+	src     *bufio.Reader
+	gz      gzip.Reader
+	started bool
 }
 
 // next starts the next member. It returns io.EOF at the end of the input.
@@ -154,15 +155,12 @@ func (m *gzipReader) next() (err error) {
 	if _, err := m.src.Peek(1); err != nil {
 		return err
 	}
-	first := m.gz == nil
-	if first {
-		m.gz, err = inflate.NewReader(m.src)
-	} else {
-		err = m.gz.Reset(m.src)
-	}
-	if err != nil && !first {
+	err = m.gz.Reset(m.src)
+	if err != nil && m.started {
 		return fault.New(fault.LayerTrailingBytes, "trailing data after the gzip stream")
 	}
+	m.started = true
+	m.gz.Multistream(false)
 	return err
 }
 
