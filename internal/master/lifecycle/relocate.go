@@ -19,11 +19,11 @@ import (
 
 // locate finds out where a paused sandbox can resume.
 func (r *resumer) locate(ctx context.Context) error {
-	stranded, isDurable, err := r.svc.Moves.Stranded(ctx, r.row)
+	location, err := r.svc.Moves.Locate(ctx, r.row)
 	if errors.Is(err, fault.SandboxNotFound) {
 		return cmp.Or(r.svc.ReconcileSandbox(ctx, r.row, nil, r.row.ChangedAt), r.read(ctx))
 	}
-	r.Location = sandbox.Location{Known: true, Stranded: stranded, Durable: isDurable}
+	r.Location = location
 	return err
 }
 

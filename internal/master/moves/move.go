@@ -85,32 +85,43 @@ func (svc *Service) Move(ctx context.Context, item client.HostItem) (to host.ID,
 	return to, err
 }
 
-// Stranded reports whether a paused sandbox must move before it can resume, and whether it has a current copy that lets
-// it move. It asks the sandbox's host first, because a resume that gets no response would make the copy outdated.
-func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, durable bool, _ error) {
+// Locate returns where a paused sandbox can resume.
+func (svc *Service) Locate(ctx context.Context, s sandbox.Sandbox) (unknown sandbox.Location, _ error) {
 	if svc.Copies.AwaitSurvey(ctx) {
-		if released, err := svc.Holders.Review(ctx, s.Object()); released || err != nil {
-			return released, false, err
+		if released, err := svc.Holders.Review(ctx, s.Object()); err != nil {
+			return unknown, err
+		} else if released {
+			return sandbox.Location{Known: true, Stranded: true}, nil
 		}
 	}
 	c, err := store.ReadShared(store.WillRead(ctx, s.ID), svc.DB, func(tx *store.Tx) (sandbox.Copy, error) {
 		return durabledb.Get(ctx, tx, s.ID)
 	})
-	if err != nil || s.Detached() || !c.Durable() && c.HostGeneration <= s.Lifecycle.Generation {
-		return s.Detached(), c.Durable(), err
+	if err != nil {
+		return unknown, err
 	}
+	if s.Detached() || !c.Durable() && c.HostGeneration <= s.Lifecycle.Generation { // Its host cannot change the answer.
+		return sandbox.Location{Known: true, Stranded: s.Detached(), Durable: c.Durable()}, nil
+	}
+	return svc.locateOnHost(ctx, s, c)
+}
+
+// locateOnHost asks the sandbox's host before the resume does, because a resume that gets no response would make the copy outdated.
+func (svc *Service) locateOnHost(ctx context.Context, s sandbox.Sandbox, c sandbox.Copy) (unknown sandbox.Location, _ error) {
 	// Wait for a move in progress, which a resume would cancel.
 	if err := svc.Copies.WithLock(ctx, copies.MoveLock(c.ID), func(context.Context) error { return nil }); err != nil {
-		return false, false, err
+		return unknown, err
 	}
 	reported, err := svc.Copies.AskHost(ctx, s.HostID, s.ID)
-	if errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.HostUnknown) {
-		return c.Durable(), c.Durable(), nil
+	switch {
+	case errors.Is(err, fault.HostUnreachable), errors.Is(err, fault.HostUnknown):
+		return sandbox.Location{Known: true, Stranded: c.Durable(), Durable: c.Durable()}, nil
+	case err != nil:
+		return unknown, err
+	case reported.GetGeneration() < int64(c.HostGeneration):
+		return unknown, fault.New(fault.SandboxNotFound, "host %s has an older state of sandbox %s", s.HostID, s.ID)
 	}
-	if err == nil && reported.GetGeneration() < int64(c.HostGeneration) {
-		err = fault.New(fault.SandboxNotFound, "host %s has an older state of sandbox %s", s.HostID, s.ID)
-	}
-	return false, c.Durable() && reported.GetGeneration() <= int64(s.Lifecycle.Generation), err
+	return sandbox.Location{Known: true, Durable: c.Durable() && reported.GetGeneration() <= int64(s.Lifecycle.Generation)}, nil
 }
 
 // Relocate installs the copy of a paused sandbox or a snapshot on another host than from, unless it has

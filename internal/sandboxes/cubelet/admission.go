@@ -3,6 +3,7 @@ package cubelet
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"os"
 	"reflect"
@@ -127,9 +128,12 @@ func (c *Cubelet) admitNextLocked(
 	}
 	if s.state == paused {
 		// A disk that is really full says more than a lack of capacity.
-		lack := space.checkLocked(s.restOfDiskLocked())
-		if err := cmp.Or(c.ledger.checkResumeSpace(s), lack); err != nil {
-			return nil, err
+		full := c.ledger.checkResumeSpace(s)
+		if lack, ok := errors.AsType[*diskLack](space.checkLocked(s.restOfDiskLocked())); ok {
+			return nil, &diskLack{cmp.Or(full, lack.error), lack.verdict}
+		}
+		if full != nil {
+			return nil, full
 		}
 	}
 	var w *Runner

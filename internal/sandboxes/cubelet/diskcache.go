@@ -80,7 +80,7 @@ func (d *diskCache) claimDisk(ctx context.Context, bytes int64) error {
 // claimCache frees bytes within the limit of the template cache. If only paused sandboxes need the templates there, it
 // waits for their eviction first.
 func (d *diskCache) claimCache(ctx context.Context, bytes int64) bool {
-	need := diskNeed{Claim: room.Claim{Kind: room.Cache, Bytes: bytes}, inTemplateCache: true}
+	need := diskNeed{Claim: room.Claim{Kind: room.CacheLimit, Bytes: bytes}}
 	return d.ledger.claimBytes(ctx, need) == nil && d.reclaim(ctx, bytes)
 }
 

@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -25,8 +26,6 @@ const (
 type diskNeed struct {
 	room.Claim
 	what string // names the operation in an error
-	// inTemplateCache says that Bytes is needed within the limit of the template cache, and not on the disk.
-	inTemplateCache bool
 
 	// The host must not drop these from its caches to make room.
 	artifact string
@@ -36,12 +35,19 @@ type diskNeed struct {
 // diskClaim is one operation's attempt to get disk space. The ledger's lock guards it.
 type diskClaim struct {
 	diskNeed
-	ledger   *ledger
-	verdict  room.Verdict // the result of the last check
-	failed   bool         // The last check has failed, and claim has not seen that yet.
-	reported bool         // A heartbeat has told the master that it waits.
-	stay     string       // why it no longer waits for evictions
+	ledger         *ledger
+	needsEvictions bool   // as of the last check
+	reported       bool   // A heartbeat has told the master that it waits.
+	stay           string // why it no longer waits for evictions
 }
+
+// diskLack is the error of a check that has failed.
+type diskLack struct {
+	error
+	verdict room.Verdict
+}
+
+func (l *diskLack) Unwrap() error { return l.error }
 
 // claim runs try, which is the admission of an operation, until the operation has its disk space. Every operation that
 // needs disk space passes through here.
@@ -58,13 +64,14 @@ func (l *ledger) runClaim(ctx context.Context, c *diskClaim, try func(*diskClaim
 	var waitingSince, reminded time.Time
 	for {
 		err := try(c)
-		if err == nil {
-			return nil
+		lack, ok := errors.AsType[*diskLack](err)
+		if !ok {
+			return err
 		}
-		switch c.takeVerdict() {
+		switch lack.verdict {
 		case room.FitsWithoutCaches:
 			if ctx.Err() != nil || !l.cache.dropOne(ctx) {
-				return err
+				return lack.error
 			}
 		case room.FitsAfterEvictions:
 			now := time.Now()
@@ -82,18 +89,18 @@ func (l *ledger) runClaim(ctx context.Context, c *diskClaim, try func(*diskClaim
 				return err
 			}
 		default:
-			return err
+			return lack.error
 		}
 	}
 }
 
-// checkLocked returns an error unless the host has the space of d now. A caller that reserves the space must do so
+// checkLocked returns a *diskLack unless the host has the space of d now. A caller that reserves the space must do so
 // before it releases the lock.
 func (c *diskClaim) checkLocked(d diskNeed) error {
 	l := c.ledger
 	c.diskNeed = d
 	booked := l.bookedBeforeLocked(c)
-	if !d.inTemplateCache && l.diskLocked(nil).Check(c.plus(booked)) == room.Fits {
+	if l.diskLocked(nil).Check(c.After(booked)) == room.Fits {
 		c.withdrawLocked()
 		return nil
 	}
@@ -101,39 +108,13 @@ func (c *diskClaim) checkLocked(d diskNeed) error {
 		l.claims = append(l.claims, c) // From here on, its template and its versions do not count as droppable.
 	}
 	a := l.obtainableDiskLocked()
-	c.verdict, _ = c.decideLocked(a, booked)
-	if alone, _ := c.decideLocked(a, 0); c.verdict == room.DoesNotFit && alone != room.DoesNotFit {
-		c.verdict = room.FitsAfterEvictions // The claims before it may still fail.
-	}
-	if c.verdict == room.Fits {
+	verdict, _ := a.Decide(c.Claim, booked, c.stay == "")
+	if verdict == room.Fits {
 		c.withdrawLocked()
 		return nil
 	}
-	c.failed = true
-	if c.verdict == room.FitsAfterEvictions && c.stay != "" {
-		c.verdict = room.DoesNotFit
-	}
-	return c.refusalLocked(a, booked)
-}
-
-func (c *diskClaim) plus(booked int64) room.Claim {
-	sum := c.Claim
-	sum.Bytes += booked
-	return sum
-}
-
-// decideLocked returns the verdict for c after earlier claims have taken booked bytes, and what evictions must free for it.
-func (c *diskClaim) decideLocked(a room.Account, booked int64) (_ room.Verdict, short int64) {
-	if !c.inTemplateCache {
-		return a.Check(c.plus(booked)), a.Short(c.plus(booked))
-	}
-	switch short = c.Bytes - c.ledger.cache.unneededTemplatesLocked(); {
-	case short <= 0:
-		return room.Fits, short
-	case short <= a.SleeperTemplates:
-		return room.FitsAfterEvictions, short
-	}
-	return room.DoesNotFit, short
+	c.needsEvictions = verdict == room.FitsAfterEvictions
+	return &diskLack{c.refusalLocked(a, booked), verdict}
 }
 
 // refusalLocked says what takes the space that c lacks, and what would free it.
@@ -143,7 +124,7 @@ func (c *diskClaim) refusalLocked(a room.Account, booked int64) error {
 	err := &fault.Error{
 		Code: fault.DiskFull, Remedy: remedy,
 		Message: fmt.Sprintf("%s needs %d MiB more disk than host %s has left in %s: %s",
-			c.what, max(1, (a.Short(c.plus(booked))+1<<20-1)>>20), l.nodeID, l.dir, cause),
+			c.what, max(1, (a.Short(c.After(booked))+1<<20-1)>>20), l.nodeID, l.dir, cause),
 	}
 	if c.Kind == room.Create || c.Kind == room.Resume || c.Kind == room.Install { // The master may try another host.
 		err.Code = fault.InsufficientCapacity
@@ -152,19 +133,7 @@ func (c *diskClaim) refusalLocked(a room.Account, booked int64) error {
 	return err
 }
 
-func (c *diskClaim) waitsLocked() bool { return c.verdict == room.FitsAfterEvictions && c.stay == "" }
-
-// takeVerdict returns the verdict of a check that has failed since the last call. It returns room.DoesNotFit if the
-// admission failed for another reason.
-func (c *diskClaim) takeVerdict() room.Verdict {
-	c.ledger.Lock()
-	defer c.ledger.Unlock()
-	if !c.failed {
-		return room.DoesNotFit
-	}
-	c.failed = false
-	return c.verdict
-}
+func (c *diskClaim) waitsLocked() bool { return c.needsEvictions && c.stay == "" }
 
 func (c *diskClaim) stopWaiting(why string) {
 	c.ledger.Lock()
@@ -192,7 +161,7 @@ func (l *ledger) bookedBeforeLocked(c *diskClaim) (bytes int64) {
 		if earlier == c {
 			break
 		}
-		if earlier.waitsLocked() && !earlier.inTemplateCache {
+		if earlier.waitsLocked() && earlier.Kind != room.CacheLimit {
 			bytes += earlier.Bytes
 		}
 	}
@@ -202,9 +171,8 @@ func (l *ledger) bookedBeforeLocked(c *diskClaim) (bytes int64) {
 // wantedLocked returns the bytes that evictions must still free for the claims that wait.
 func (l *ledger) wantedLocked(a room.Account) (wanted int64) {
 	for _, c := range l.claims {
-		if verdict, short := c.decideLocked(a, l.bookedBeforeLocked(c)); c.waitsLocked() && verdict == room.FitsAfterEvictions {
-			wanted = max(wanted, short)
-		}
+		_, evict := a.Decide(c.Claim, l.bookedBeforeLocked(c), c.waitsLocked())
+		wanted = max(wanted, evict)
 	}
 	return wanted
 }
@@ -216,8 +184,7 @@ func (l *ledger) markReportedLocked() {
 	}
 }
 
-// applyEvictionAnswer ends the wait of the claims that a heartbeat has reported, if the master cannot evict. A master
-// of 0.5.0 never says so; it evicts for the host's excess if it can.
+// applyEvictionAnswer ends the wait of the claims that a heartbeat has reported, if the master cannot evict.
 func (l *ledger) applyEvictionAnswer(answer roleapi.HostStatusAnswer) {
 	stay := answer.SleepersStay
 	if answer.PausedDisk != host.ReserveSaved {

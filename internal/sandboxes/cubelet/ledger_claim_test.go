@@ -157,7 +157,7 @@ func TestResumeUsesTheWakeRoomButNotItsOwnSavedState(t *testing.T) {
 		t.Errorf("it does not wait for the eviction of the other: %v", err)
 	}
 	d.reservesSaved = false
-	if resume(small) != nil || d.usageLocked().GetSleepers() != nil {
+	if resume(small) != nil || d.usageLocked().GetSleepers().GetBytes() != 0 || d.usageLocked().GetSleepers().GetVacant() == 0 {
 		t.Error("without the setting, a paused sandbox keeps its disk")
 	}
 }

@@ -62,6 +62,7 @@ func (l *ledger) diskLocked(without *Runner) room.Account {
 func (l *ledger) obtainableDiskLocked() room.Account {
 	a := l.diskLocked(nil)
 	a.Cached = l.cache.droppableLocked()
+	a.UnneededTemplates = l.cache.unneededTemplatesLocked()
 	if l.reservesSaved {
 		a.SleeperTemplates = l.cache.sleeperTemplatesLocked()
 	}
@@ -75,11 +76,11 @@ func (l *ledger) refreshDiskLocked() (sleepers host.Sleepers, wanted int64) {
 	offer := a.Offer()
 	l.allocatable.DiskBytes = offer.Allocatable
 	if !l.reservesSaved {
-		return host.Sleepers{}, 0
+		return host.Sleepers{Vacant: offer.Sleepers.Vacant}, 0
 	}
 	sleepers = offer.Sleepers
 	wanted = l.wantedLocked(a)
-	sleepers.Excess = max(sleepers.Excess, wanted) // A master of 0.5.0 reads only this.
+	sleepers.Excess = max(sleepers.Excess, wanted) // A master of 0.6.0 starts evictions only for an excess.
 	return sleepers, wanted
 }
 

@@ -9,7 +9,7 @@ const (
 	ReserveFull  PausedDisk = "full"  // at least its writable layer's size
 )
 
-// Sleepers describes the disk space of a host's paused sandboxes. It is zero without ReserveSaved.
+// Sleepers describes the disk space of a host's paused sandboxes. Without ReserveSaved, only Vacant is set.
 // The package room interprets it.
 type Sleepers struct {
 	WakeRoom int64 `json:"wake_room,omitempty"` // bytes of the free space that only a resume may take

@@ -18,8 +18,9 @@ type Account struct {
 	Floor int64  // the free space that belongs to the machine
 	Quota *int64 // the operator's limit of reservations, if any
 
-	Cached           int64 // what the host can drop from its caches now
-	SleeperTemplates int64 // the cached templates that only the sandboxes of AddSleeper need
+	Cached            int64 // what the host can drop from its caches now
+	UnneededTemplates int64 // the cached templates that no sandbox needs
+	SleeperTemplates  int64 // the cached templates that only the sandboxes of AddSleeper need
 
 	written, unwritten int64
 	reserved           [uses]int64
@@ -142,6 +143,8 @@ func (a Account) Left(c Claim) int64 {
 		return a.offerNow().Left(c)
 	case Resume, Install:
 		return a.offerNow().Left(c)
+	case CacheLimit:
+		return a.UnneededTemplates
 	case Autosave:
 		wakeRoom = 0
 	}
@@ -153,9 +156,30 @@ func (a Account) Left(c Claim) int64 {
 	return left
 }
 
-// Check decides a claim.
+// Decide returns the verdict for a claim that comes after others, which wait for booked bytes. It also returns the bytes
+// that evictions must free for it. A claim that may not wait does not fit after evictions.
+func (a Account) Decide(c Claim, booked int64, mayWait bool) (_ Verdict, evict int64) {
+	behind := c.After(booked)
+	switch verdict := a.Check(behind); {
+	case verdict == Fits, verdict == FitsWithoutCaches:
+		return verdict, 0
+	case !mayWait, a.Check(c) == DoesNotFit:
+		return DoesNotFit, 0
+	case verdict == DoesNotFit: // It waits, because the claims before it may still fail.
+		return FitsAfterEvictions, 0
+	}
+	return FitsAfterEvictions, a.Short(behind)
+}
+
+// Check decides a claim that is alone.
 func (a Account) Check(c Claim) Verdict {
 	switch {
+	case c.Kind == CacheLimit && a.Short(c) <= 0:
+		return Fits
+	case c.Kind == CacheLimit && a.Short(c) <= a.SleeperTemplates:
+		return FitsAfterEvictions
+	case c.Kind == CacheLimit:
+		return DoesNotFit
 	case c.Bytes <= a.Left(c), c.Kind == Resume && c.Bytes <= 0: // A sandbox keeps its disk when the host's capacity falls.
 		return Fits
 	case a.Short(c) <= 0:

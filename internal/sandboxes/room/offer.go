@@ -48,18 +48,9 @@ func (o Offer) Obtainable(c Claim) int64 {
 	return o.Left(c)
 }
 
-// SurelyVacant returns the disk that a resume could take on h if it were empty. It errs on the low side, because a
-// sandbox is lost if it relies on a host that cannot take it. Hosts of 0.5.0 do not report Sleepers.Vacant.
-func SurelyVacant(h *host.Record) int64 {
-	limit, _ := h.Settings.Quota.Apply(h.Capacity, 0)
-	return max(h.Allocatable.DiskBytes+h.Sleepers.Margin, min(limit.DiskBytes, h.Sleepers.Vacant))
-}
-
-// Vacant estimates the most disk that h would offer if it were empty, for requests that can wait for it. A host
-// offers less while sandboxes run, because it keeps room to save their files and memory, and while paused
-// ones keep their templates.
-func Vacant(h *host.Record) int64 {
-	limit, _ := h.Settings.Quota.Apply(h.Capacity, 0)
-	most := h.Allocatable.DiskBytes + 2*h.Allocated.DiskBytes + h.Allocated.MemBytes + h.Sleepers.Bytes
-	return max(h.Allocatable.DiskBytes, min(limit.DiskBytes, most))
+// Vacant returns the disk that a Create or a Resume could take on h if it had no sandboxes.
+func Vacant(h *host.Record, k Kind) int64 {
+	empty := Account{Free: h.Sleepers.Vacant + HostReserve, Quota: h.Settings.Quota.DiskBytes}
+	now := Offer{Allocatable: h.Allocatable.DiskBytes, Sleepers: host.Sleepers{Margin: h.Sleepers.Margin}}
+	return max(now.Left(Claim{Kind: k}), empty.Left(Claim{Kind: k}))
 }

@@ -25,12 +25,13 @@ type Kind int
 
 // The kinds of claims. A pause makes no claim, because its room is always reserved.
 const (
-	Create   Kind = iota // a new sandbox, with its new volumes
-	Resume               // the rest of a paused sandbox's disk, or the saved state of one that is about to resume
-	Install              // other saved state that arrives from the object store
-	Snapshot             // a new snapshot of a running sandbox
-	Cache                // a template or a prepared image
-	Autosave             // a copy that a sandbox keeps only while it runs
+	Create     Kind = iota // a new sandbox, with its new volumes
+	Resume                 // the rest of a paused sandbox's disk, or the saved state of one that is about to resume
+	Install                // other saved state that arrives from the object store
+	Snapshot               // a new snapshot of a running sandbox
+	Cache                  // a template or a prepared image
+	Autosave               // a copy that a sandbox keeps only while it runs
+	CacheLimit             // bytes within the limit of the template cache, and not on the disk
 )
 
 // Claim is a demand for disk space.
@@ -42,6 +43,14 @@ type Claim struct {
 	Disk int64
 	// Own is the part of an Offer's paused sandboxes that belongs to the claimant, which is not evicted for itself.
 	Own int64
+}
+
+// After returns c together with the booked bytes of the disk that earlier claims wait for.
+func (c Claim) After(booked int64) Claim {
+	if c.Kind != CacheLimit {
+		c.Bytes += booked
+	}
+	return c
 }
 
 // ArrivingSandbox returns the claim of a sandbox's saved state. wakeBytes is the size of the sandbox's disk if it stays

@@ -39,10 +39,7 @@ func NewEmptyFleet(hosts []host.Record, heardSince, now time.Time) *EmptyFleet {
 	var available, all []host.Record
 	for _, h := range hosts {
 		isAvailable := h.Ready && !h.Cordoned && !h.HeartbeatAt.Before(heardSince)
-		disk := room.SurelyVacant(&h)
 		h = Emptied(h, now)
-		h.Allocatable.DiskBytes = disk
-		h.Sleepers.Margin = 0
 		all = append(all, h)
 		if isAvailable {
 			available = append(available, h)
@@ -56,13 +53,14 @@ func NewEmptyFleet(hosts []host.Record, heardSince, now time.Time) *EmptyFleet {
 
 // Emptied returns h as it would be at the time now if it were healthy, took creates and had no sandbox.
 func Emptied(h host.Record, now time.Time) host.Record {
-	h.Allocatable.DiskBytes = room.Vacant(&h)
+	forCreates, forResumes := room.Vacant(&h, room.Create), room.Vacant(&h, room.Resume)
+	h.Allocatable.DiskBytes = forCreates
 	h.Cordoned = false
 	h.HeartbeatAt = now
 	h.Status = host.Status{
 		Ready: true, Artifacts: h.Artifacts,
 		Usage:    host.Usage{CPUType: h.Usage.CPUType, CreateLimit: h.Usage.CreateLimit, MaxSandboxes: h.Usage.MaxSandboxes},
-		Sleepers: host.Sleepers{Margin: h.Sleepers.Margin},
+		Sleepers: host.Sleepers{Margin: forResumes - forCreates},
 	}
 	return h
 }
