@@ -15,7 +15,7 @@ func TestUnansweredForwardEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	silent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet { // as a master of 0.3.0
+		if r.Method == http.MethodGet { // as a reverse proxy without WebSockets
 			w.WriteHeader(http.StatusMethodNotAllowed)
 			return
 		}

@@ -36,7 +36,7 @@ func (c *Client) SandboxLogs(ctx context.Context, id string, w io.Writer, o LogO
 // openLog uses a WebSocket to follow a log, because plain text has no keepalives.
 func (c *Client) openLog(ctx context.Context, path string, follow bool) (io.ReadCloser, error) {
 	if follow {
-		// A master of 0.3.0 ignores the upgrade, and is silent until the first output.
+		// Behind a reverse proxy that drops the upgrade, the master is silent until the first output.
 		if stream, err := c.openStream(ctx, path); !errors.Is(err, wsstream.ErrNoUpgrade) && !errors.Is(err, wsstream.ErrSilent) {
 			return stream, err
 		}

@@ -145,14 +145,8 @@ type SpreadConstraint struct {
 
 // CreateSandbox creates a sandbox and waits until it is ready for use.
 func (c *Client) CreateSandbox(ctx context.Context, r SandboxCreateRequest) (SandboxResponse, error) {
-	r.NamedVolumes = markReadOnly(r.NamedVolumes)
-	fresh := r.RequestID == ""
 	r.RequestID = c.idempotencyKey(r.RequestID)
-	resp, err := create[SandboxResponse](ctx, c.waiting(r.Wait), "/cube/sandbox", r, r)
-	if err == nil && r.Name != "" && ignoredName(resp) {
-		return SandboxResponse{}, c.rejectUnnamed(ctx, resp.SandboxID, fresh)
-	}
-	return resp, err
+	return callFor[SandboxResponse](ctx, c.waiting(r.Wait), http.MethodPost, "/cube/sandbox", r)
 }
 
 // Values of [SandboxBatchRequest.Mode].
@@ -207,7 +201,7 @@ func (r BatchResult) Err() error {
 // none. With [BatchBestEffort], check [BatchResult.Err] of each result.
 func (c *Client) CreateSandboxes(ctx context.Context, r SandboxBatchRequest) (SandboxBatchResponse, error) {
 	r.RequestID = c.idempotencyKey(r.RequestID)
-	return create[SandboxBatchResponse](ctx, c.waiting(r.Wait), "/cube/sandbox/batch", r, r.members()...)
+	return callFor[SandboxBatchResponse](ctx, c.waiting(r.Wait), http.MethodPost, "/cube/sandbox/batch", r)
 }
 
 // PreviewResponse shows how the master would process a create request.

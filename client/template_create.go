@@ -46,8 +46,7 @@ const (
 	DistributionEager = "eager"
 	// DistributionOnDemand tries a template on one host. Hosts fetch it at first use and may evict it.
 	DistributionOnDemand = "on_demand"
-	// DistributionAuto is eager on an installation that was upgraded from version 0.2.0 or earlier,
-	// and otherwise on demand.
+	// DistributionAuto is the same as DistributionOnDemand.
 	DistributionAuto = "auto"
 )
 

@@ -2,10 +2,7 @@ package client
 
 import (
 	"context"
-	"errors"
 	"net/http"
-
-	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // PullRequest prepares an image for creates.
@@ -21,19 +18,12 @@ type PullRequest struct {
 // deleted after 48 hours in which no call asks for the image and no sandbox uses it.
 func (c *Client) PullImage(ctx context.Context, r PullRequest) (Template, error) {
 	resp, err := callFor[TemplateResponse](ctx, c.waiting(MaxWait), http.MethodPost, "/cube/template/pull", r)
-	return resp.Template, explainMissingPull(err)
+	return resp.Template, err
 }
 
 // FindPulledImage returns the template that was last pulled for an image, without asking the registry. The image
 // must be spelled as it was in the pull. The error code is "image_not_found" if there is no such template.
 func (c *Client) FindPulledImage(ctx context.Context, image string) (Template, error) {
 	resp, err := callFor[TemplateResponse](ctx, c, http.MethodGet, query{"image": {image}}.on("/cube/template/pull"), nil)
-	return resp.Template, explainMissingPull(err)
-}
-
-func explainMissingPull(err error) error {
-	if errors.Is(err, fault.NotFound) { // of the route
-		return publicError(&fault.Error{Code: fault.Unsupported, Message: "the master is too old to pull images", Remedy: "upgrade the master"})
-	}
-	return err
+	return resp.Template, err
 }

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"net/http"
-	"slices"
 )
 
 // Values of [NamedVolume.Status].
@@ -55,18 +54,6 @@ type Downloads struct {
 	// Live lists the domains that are reached as usual and never stored, such as a model's. A domain with an injection
 	// rule is always live.
 	Live []string `json:"live,omitempty" max:"256"`
-}
-
-// markReadOnly appends ":ro" to the names of read-only mounts. A master of 0.3.0
-// rejects such a name, whereas it would ignore ReadOnly and allow writes.
-func markReadOnly(list []NamedVolumeMount) []NamedVolumeMount {
-	list = slices.Clone(list)
-	for i, m := range list {
-		if m.ReadOnly {
-			list[i].Name += ":ro"
-		}
-	}
-	return list
 }
 
 // VolumeCreateRequest creates a volume.

@@ -69,7 +69,7 @@ func TestFlagsReachTheMasterAsTyped(t *testing.T) {
 		{args: create("--timeout", "0"), sent: `"template_id":"t"}`, warning: "never times out"},
 		{args: []string{"sandbox", "timeout", "s", "400ms"}, sent: `"timeout":1`, warning: "400ms is rounded to 1s"},
 		{args: []string{"sandbox", "resume", "s", "--files-only", "--timeout", "-1s"}, sent: `"timeout":-1,"files_only":true`},
-		{args: []string{"sandbox", "refresh", "s", "--for", "5min"}, sent: `"duration":300`},
+		{args: []string{"sandbox", "refresh", "s", "--duration", "5min"}, sent: `"duration":300`},
 		{args: []string{"sandbox", "refresh", "s", "--duration", "5min"}, sent: `"duration":300`},
 		{args: []string{"sandbox", "cp", "--user", "app:app", "-", "s:/f"}, sent: "user=app%3Aapp"},
 		{args: []string{"sandbox", "cp", "--user", "app", "s:/f", "-"}, sent: "user=app"},

@@ -23,9 +23,10 @@ func TestEarlierReleaseIsRefusedClearly(t *testing.T) {
 			t.Errorf("got %v, want an error with %q:\n%s", err, want, out)
 		}
 	}
-	refused("the master is too old")
-	for _, role := range []string{"master", "templatecenter"} {
+	for _, role := range cluster.SandboxRoles {
 		w.Stop(role)
+	}
+	for _, role := range cluster.SandboxRoles {
 		w.WaitStarted(w.Launch(role))
 	}
 	w.WaitReady()

@@ -244,17 +244,3 @@ func TestMastersShareABuildAcrossRestarts(t *testing.T) {
 	r.age(49)
 	r.Eventually("the expiry", func() bool { return len(r.templates("READY")) == 0 })
 }
-
-func TestOldMasterRefusesImages(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	r := start(t, cluster.Options{Release: "0.3.0", Roles: cluster.SandboxRoles})
-	req := request(r.push("app", "one"))
-	r.refused(r.Master, req, fault.Unsupported)
-	for _, role := range cluster.SandboxRoles {
-		r.Stop(role)
-	}
-	r.InstallCurrent()
-	r.Up()
-	r.run(r.Master, req, "one")
-}

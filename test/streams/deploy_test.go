@@ -80,28 +80,24 @@ func TestCommandsSurviveDeploys(t *testing.T) {
 	}
 }
 
-func TestReleasedRolesRunCommands(t *testing.T) {
+func TestAnOldGuestRunsCommands(t *testing.T) {
 	tier.Long(t)
 	r := start(t, cluster.Options{Release: "0.3.0", Roles: cluster.SandboxRoles, Env: []string{"PADDOCK_ON_STOP=keep"}})
 	id := r.createServer()
-	for _, upgraded := range []string{"no role", "all roles"} { // The guest stays old.
-		if upgraded == "all roles" {
-			for _, role := range cluster.SandboxRoles {
-				r.Stop(role)
-			}
-			r.InstallCurrent()
-			r.Up()
-		}
-		p, exit := r.exec(t.Context(), script(id, "cat; exit 7"), client.ExecStreams{Attached: func(client.ExecPosition) { t.Error("an old guest can reattach") }})
-		terminal, _ := r.terminal(t.Context(), id, "head -n 1")
-		for _, p := range []peer{p, terminal, r.forward(id)} {
-			p.echo("after " + upgraded)
-			r.Check(p.in.Close())
-			r.Check(p.wait())
-		}
-		if exit.Code != 7 {
-			t.Errorf("after %q: %+v", upgraded, exit)
-		}
+	for _, role := range cluster.SandboxRoles {
+		r.Stop(role)
+	}
+	r.InstallCurrent()
+	r.Up()
+	p, exit := r.exec(t.Context(), script(id, "cat; exit 7"), client.ExecStreams{Attached: func(client.ExecPosition) { t.Error("an old guest can reattach") }})
+	terminal, _ := r.terminal(t.Context(), id, "head -n 1")
+	for _, p := range []peer{p, terminal, r.forward(id)} {
+		p.echo("after the upgrade")
+		r.Check(p.in.Close())
+		r.Check(p.wait())
+	}
+	if exit.Code != 7 {
+		t.Errorf("%+v", exit)
 	}
 }
 

@@ -37,7 +37,7 @@ func Dial(ctx context.Context, caller apicall.Caller, path string, timeout time.
 	return nil, h.err
 }
 
-// refusesUpgrade recognizes a master of 0.3.0, a master that did not get the Upgrade header, and a
+// refusesUpgrade recognizes a master that did not get the Upgrade header, and a
 // reverse proxy that rejects it.
 func refusesUpgrade(err error) bool {
 	refusal, ok := errors.AsType[*apicall.StatusError](err)

@@ -44,7 +44,6 @@ The authority is never replaced. A running server uses the new files for its nex
 	f.StringVar(&o.Identity, "identity", "", "SPIFFE ID of the controller (default: control.controller_identity)")
 	f.StringVar(&o.Holder, "controller", "", "bind the controller certificate to this controller id")
 	f.DurationVar(&o.Lifetime, "validity", certs.DefaultLifetime, "validity period of new certificates")
-	cli.AliasFlag(f, "validity", "life")
 	c.AddCommand(issue, caCommand(a, &dir), &cobra.Command{
 		Use: "list", Short: "Show the names and expiry of the certificates", Args: cli.Args(0, 0),
 		RunE: func(*cobra.Command, []string) error {

@@ -140,7 +140,7 @@ func runChecks(ctx context.Context, a *cli.App) []finding {
 	return append(list, checkResources(l.Config)...)
 }
 
-// checkDomainFilter asks the master, because the default depends on its database. Without an answer,
+// checkDomainFilter asks the master, whose settings may differ from this machine's. Without an answer,
 // there is no finding.
 func checkDomainFilter(ctx context.Context, a *cli.App) []finding {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
@@ -154,7 +154,7 @@ func checkDomainFilter(ctx context.Context, a *cli.App) []finding {
 	}
 	return []finding{{
 		Check: "domain rules", Detail: "they filter by address, so they also admit other sites at that address",
-		Remedy: "upgrade all hosts, then set master.domain_filter to names; domains then allow only ports 80 and 443",
+		Remedy: "set master.domain_filter to names; domains then allow only ports 80 and 443",
 	}}
 }
 

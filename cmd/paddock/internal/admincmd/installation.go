@@ -3,7 +3,6 @@ package admincmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,16 +11,12 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 const (
 	upgradeRemedy = "upgrade the masters and the other control roles first, then the hosts"
-	stopRemedy    = "that release cannot run beside this one: stop every process, and then start the new version"
 	maxNamed      = 8 // processes of one version
 )
-
-var errOldMaster = errors.New("the master that responded runs 0.3.0 or earlier")
 
 // checkInstallation asks the master for the steps that a restore or an upgrade has left. Without an answer,
 // there is no finding.
@@ -30,16 +25,9 @@ func checkInstallation(ctx context.Context, a *cli.App) []finding {
 	defer cancel()
 	var own client.Installation
 	err := a.WithClient(func(c *client.Client) (err error) {
-		if own, err = c.Installation(ctx); err != nil && fault.Of(err).Class == fault.ClassNotFound {
-			if _, listErr := c.ListHosts(ctx); listErr == nil { // so it is a master
-				return errOldMaster
-			}
-		}
+		own, err = c.Installation(ctx)
 		return err
 	})
-	if errors.Is(err, errOldMaster) {
-		return []finding{{Check: "versions", Detail: err.Error(), Remedy: stopRemedy}}
-	}
 	if err != nil {
 		return nil
 	}

@@ -61,7 +61,7 @@ func ShowEachSandbox[T any](ctx context.Context, a *App, api *client.Client, arg
 func SnapshotInstead(ctx context.Context, api *client.Client, name string, notFound error) (string, error) {
 	s, err := api.GetSnapshot(ctx, name)
 	switch {
-	case errors.Is(err, fault.SnapshotNotFound), errors.Is(err, fault.InvalidInput): // a master of 0.5.0 rejects every name
+	case errors.Is(err, fault.SnapshotNotFound), errors.Is(err, fault.InvalidInput): // no snapshot can have that name
 		return "", notFound
 	case err != nil:
 		return "", err

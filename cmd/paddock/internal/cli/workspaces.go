@@ -2,15 +2,11 @@ package cli
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/client/workspaces"
-	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // AddWorkspaceFlags gives c and its subcommands the flags that WithWorkspaces reads.
@@ -35,7 +31,7 @@ func (a *App) WithWorkspaces(do func(*workspaces.Client) error) error {
 		a.Warnf("--as-tenant does not apply to the Workspace API, so this command uses the key's own tenant")
 	}
 	if tenant == "" && t.askTenant {
-		tenant = tenantOfKey(workspaces.New(t.address, t.key, OwnTenant, workspaces.WithHTTPClient(hc), workspaces.WithRetryTime(0)))
+		tenant = OwnTenant
 	}
 	return do(workspaces.New(t.address, t.key, cmp.Or(tenant, t.tenant),
 		workspaces.WithHTTPClient(hc), workspaces.WithRetryHandler(func(error) { a.Warnf("the Workspace API is unavailable; retrying") })))
@@ -59,14 +55,3 @@ func (a *App) SeparateCloud() (*client.Client, error) {
 
 // OwnTenant names the tenant of the credential.
 const OwnTenant = "-"
-
-// tenantOfKey returns OwnTenant, or "" if the server is too old to know that name. It leaves other
-// failures for the command's own call to report.
-func tenantOfKey(api *workspaces.Client) string {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-	defer cancel()
-	if _, err := api.GetTenant(ctx); errors.Is(err, fault.TenantForbidden) {
-		return ""
-	}
-	return OwnTenant
-}

@@ -22,7 +22,7 @@ func prefersSSO(ctx context.Context, a *cli.App, master *client.Client) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	enabled, err := master.SSOEnabled(ctx) // earlier releases lack the route
+	enabled, err := master.SSOEnabled(ctx)
 	return err == nil && enabled
 }
 

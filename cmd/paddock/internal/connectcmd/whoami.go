@@ -1,7 +1,6 @@
 package connectcmd
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"runtime"
@@ -68,7 +67,7 @@ func VersionCommand(a *cli.App) *cobra.Command {
 			}
 			return a.Show(v, func(w io.Writer) {
 				if cli.Printf(w, "client:\t%s (%s)\n", v.Client, v.Platform); v.Address != "" {
-					cli.Printf(w, "server:\t%s (%s)\n", cmp.Or(v.Server, "0.4.0 or earlier"), v.Address)
+					cli.Printf(w, "server:\t%s (%s)\n", v.Server, v.Address)
 				}
 			})
 		},

@@ -114,7 +114,6 @@ func (t *ctl) command(m protoreflect.MethodDescriptor) *cobra.Command {
 	var interval time.Duration
 	if m.Name() == "RenewLease" {
 		c.Flags().DurationVar(&interval, "interval", 0, "keep renewing at this interval until interrupted")
-		cli.AliasFlag(c.Flags(), "interval", "every")
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		request, err := t.readRequest(c.Flags(), m.Input())

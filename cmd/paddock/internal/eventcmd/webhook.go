@@ -87,9 +87,6 @@ func testCommand(a *cli.App) *cobra.Command {
 sent once, also to a disabled webhook, and is not in the log of deliveries.`,
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			d, err := api.TestWebhook(c.Context(), args[0])
-			if errors.Is(err, fault.NotFound) { // the route, since a missing webhook has its own code
-				return &fault.Error{Code: fault.Unsupported, Message: "the master is too old to test a webhook", Remedy: "upgrade it, or send an earlier event with `paddock webhook redeliver`"}
-			}
 			err = a.ShowResult(d, err, func(w io.Writer) {
 				if d.Error == "" {
 					cli.Printf(w, "delivered: status %d after %d ms\n", d.Status, d.DurationMS)

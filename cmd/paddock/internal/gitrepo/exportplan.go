@@ -15,7 +15,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/client/workspaces"
@@ -72,19 +71,18 @@ func (e *Export) Prepare(ctx context.Context, s Source) (size int64, _ error) {
 	if err != nil {
 		return 0, err
 	}
-	if err = e.findEarlier(ctx, keys); errors.Is(err, fault.NotFound) {
-		err = e.addBundle(ctx, r, branch, s.Commit)
-	} else if err == nil {
-		e.manifest.Keys = keys
-		err = e.addRepository(ctx, r, "", branch, s.Commit, 0)
+	if err := e.findEarlier(ctx, keys); err != nil {
+		return 0, err
 	}
+	e.manifest.Keys = keys
+	err = e.addRepository(ctx, r, "", branch, s.Commit, 0)
 	for _, part := range e.parts {
 		size += part.size
 	}
 	return size, err
 }
 
-// findEarlier reads the manifests of recent uploads. A server that cannot list them is fault.NotFound.
+// findEarlier reads the manifests of recent uploads.
 func (e *Export) findEarlier(ctx context.Context, keys []string) error {
 	seen := map[string]bool{}
 	for _, key := range keys {
@@ -110,25 +108,6 @@ func (e *Export) findEarlier(ctx context.Context, keys []string) error {
 		}
 	}
 	return nil
-}
-
-// addBundle prepares the only form of upload that an older server knows.
-func (e *Export) addBundle(ctx context.Context, r Repo, branch, commit string) error {
-	if boundary, err := r.shallowBoundary(ctx); err != nil {
-		return err
-	} else if len(boundary) > 0 {
-		return &fault.Error{Code: fault.InvalidInput, Message: r.dir + " is a shallow clone, which this server is too old for", Remedy: "upgrade the server, or run `git fetch --unshallow`"}
-	}
-	d, err := r.describe(ctx, branch, commit)
-	if err != nil {
-		return err
-	}
-	e.warnf("the server is older than this command, so it gets the whole history, without submodules and LFS files")
-	_, _, err = e.add(func(w io.Writer) error {
-		_, _ = w.Write(d.BundleHeader()) // add reports a failure
-		return r.run(ctx, strings.NewReader(strings.Join(tipsOf(d), "\n")+"\n"), w, frugal("pack-objects", "--quiet", "--stdout", "--delta-base-offset", "--revs")...)
-	})
-	return err
 }
 
 // addRepository adds r, which is at the given path of the checkout, and its submodules.

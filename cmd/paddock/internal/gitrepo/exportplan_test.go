@@ -216,15 +216,3 @@ func TestExportFindsASubmoduleThatIsNotCheckedOut(t *testing.T) {
 		t.Error("a damaged submodule was included")
 	}
 }
-
-func TestExportToAnOlderServer(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	want := f.commitFile("a", "1")
-	bundle, _ := memoryServer{files: map[string][]byte{}}.upload(f, "")
-	f.write("bundle", string(bundle))
-	f.git("clone", "--quiet", "--single-branch", "--branch=main", "bundle", "copy")
-	if got := f.git("-C", "copy", "rev-parse", "HEAD"); got != want {
-		t.Errorf("cloned %s, want %s", got, want)
-	}
-}

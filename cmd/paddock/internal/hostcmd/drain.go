@@ -37,7 +37,7 @@ for it to keep waiting.
 			if timeout < 0 || timeout%time.Second != 0 {
 				return fault.New(fault.InvalidInput, "--timeout %s: must be whole seconds, such as 10m", timeout)
 			}
-			if move && force { // checked here too, because an older master would ignore --move and delete
+			if move && force {
 				return fault.New(fault.InvalidInput, "--move and --force exclude each other: move first, then drain with --force to delete what remains")
 			}
 			await := waitForDrain

@@ -56,7 +56,6 @@ its next report. Running sandboxes are kept even if they exceed it.`,
 	f.StringVar(&q.disk, "disk", "", "disk limit, such as 500Gi")
 	f.Int64Var(&q.sandboxes, "sandboxes", 0, "maximum number of sandboxes")
 	f.Int64Var(&q.creates, "concurrent-creates", 0, "maximum number of concurrent creates; 0 means no limit")
-	cli.AliasFlag(f, "concurrent-creates", "creates")
 	f.BoolVar(&q.reset, "reset", false, "restore the host's own value of every limit that no other flag sets")
 	f.Int64Var(&q.expected, "expected-revision", 0, "fail unless the quota is at this revision (default: the revision when the command starts)")
 	return c

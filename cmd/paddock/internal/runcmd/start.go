@@ -232,16 +232,6 @@ func (s session) create(ctx context.Context, r workspaces.RunRequest, n int) ([]
 		if err == nil {
 			run, err = s.api.CreateRun(uninterrupted, r)
 		}
-		if errors.Is(err, fault.UnknownField) && r.RepositoryName != "" { // an older server
-			r.RepositoryName = ""
-			run, err = s.api.CreateRun(uninterrupted, r)
-		}
-		if errors.Is(err, fault.UnknownField) && r.StartOptional != "" {
-			r.StartOptional = ""
-			if run, err = s.api.CreateRun(uninterrupted, r); err == nil {
-				s.Warnf("the dev container's start commands do not run, because the server runs an earlier release")
-			}
-		}
 		if err != nil {
 			for _, started := range runs {
 				if _, cancelErr := s.api.CancelRun(uninterrupted, started.ID, false); cancelErr != nil {

@@ -120,7 +120,7 @@ func upload(ctx context.Context, a *cli.App, api *client.Client, source, sandbox
 		return fault.Wrap(fault.InvalidInput, localErr, "source")
 	}
 	if err == nil && o.Mode != nil && *o.Mode != 0o644 && !resp.ModeSupported {
-		cli.Printf(a.Stderr, "warning: the file was copied without its mode %04o: the sandbox's guest or the server is too old to set it; use chmod in the sandbox\n", *o.Mode)
+		cli.Printf(a.Stderr, "warning: the file was copied without its mode %04o: the sandbox's guest is too old to set it; use chmod in the sandbox\n", *o.Mode)
 	}
 	return err
 }

@@ -42,7 +42,7 @@ func createCommand(a *cli.App) *cobra.Command {
 				return spec.send(c, api, func() error {
 					r.Timeout = timeoutOf(a, timeout, r.SnapshotID != "")
 					if c.Flags().Changed("count") {
-						return createBatch(c.Context(), a, api, r, res, batch)
+						return createBatch(c.Context(), a, api, r, batch)
 					}
 					return createOne(c.Context(), a, api, r, res)
 				})
@@ -71,9 +71,6 @@ func createOne(ctx context.Context, a *cli.App, api *client.Client, r client.San
 		return err
 	}
 	if resp.Sandbox != nil && !resp.Reused {
-		if len(resp.Warnings) == 0 {
-			warnOverridden(a, requested, resp.Sandbox)
-		}
 		warnUnreachable(a, resp.Sandbox)
 		if inheritsTimeout(r) {
 			warnShortLived(a, resp.Sandbox)
@@ -97,7 +94,7 @@ type batchFlags struct {
 	all   bool
 }
 
-func createBatch(ctx context.Context, a *cli.App, api *client.Client, r client.SandboxCreateRequest, requested client.ResourceSpec, batch batchFlags) error {
+func createBatch(ctx context.Context, a *cli.App, api *client.Client, r client.SandboxCreateRequest, batch batchFlags) error {
 	q := client.SandboxBatchRequest{SandboxCreateRequest: r, Count: batch.count, Mode: client.BatchBestEffort}
 	if batch.all || r.Wait > 0 {
 		q.Mode = client.BatchAll
@@ -107,11 +104,6 @@ func createBatch(ctx context.Context, a *cli.App, api *client.Client, r client.S
 	stop()
 	if err != nil {
 		return err
-	}
-	if (requested.CPU != "" || requested.Mem != "") && len(resp.Warnings) == 0 {
-		if s := firstCreated(ctx, api, resp); s != nil {
-			warnOverridden(a, requested, s)
-		}
 	}
 	if inheritsTimeout(r) {
 		warnShortLived(a, firstCreated(ctx, api, resp))

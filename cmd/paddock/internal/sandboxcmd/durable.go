@@ -9,7 +9,6 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 const durableUsage = "also copy the saved state to the object store, so that it outlives its host, and wait until it is stored"
@@ -35,14 +34,6 @@ func printDurable(w io.Writer, d *client.Durability) {
 		cli.Printf(w, " (%s)", cli.OneLine(d.Reason))
 	}
 	cli.Printf(w, "\n")
-}
-
-// confirmDurable fails if --durable had no effect, because an older master ignores the field.
-func confirmDurable(requested bool, id string, d *client.Durability) error {
-	if !requested || d != nil {
-		return nil
-	}
-	return &fault.Error{Code: fault.NotDurable, Message: id + " is saved on its host only: the master does not support --durable", Remedy: "upgrade the master"}
 }
 
 // durableNote ends the message about a state that was just saved.

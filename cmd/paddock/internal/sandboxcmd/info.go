@@ -89,17 +89,6 @@ func formatSizes(s *client.Sandbox) string {
 	return fmt.Sprintf("%s, %s memory, %s disk", sandbox.FormatCPU(s.MilliCPU), sandbox.FormatBytes(s.MemBytes), sandbox.FormatBytes(s.DiskBytes))
 }
 
-// warnOverridden reports --cpu and --memory values that the template's or the
-// snapshot's own sizes replaced. Masters up to 0.3.0 send no such warning.
-func warnOverridden(a *cli.App, requested client.ResourceSpec, s *client.Sandbox) {
-	if n, err := sandbox.MilliCPU(requested.CPU); err == nil && n != s.MilliCPU {
-		a.Warnf("--cpu %s has no effect: the template or snapshot sets %s", requested.CPU, sandbox.FormatCPU(s.MilliCPU))
-	}
-	if n, err := sandbox.Bytes(requested.Mem, "Mi"); err == nil && n != s.MemBytes {
-		a.Warnf("--memory %s has no effect: the template or snapshot sets %s", requested.Mem, sandbox.FormatBytes(s.MemBytes))
-	}
-}
-
 func logsCommand(a *cli.App) *cobra.Command {
 	var tail int
 	var follow bool

@@ -40,7 +40,7 @@ func pauseCommand(a *cli.App) *cobra.Command {
 				if !s.Memory && memory() == nil {
 					a.Warnf("only the files of %s were saved; its processes were terminated", id)
 				}
-				return s, confirmDurable(durable, id, s.Durable)
+				return s, nil
 			})
 		}),
 	}
@@ -119,7 +119,6 @@ func refreshCommand(a *cli.App) *cobra.Command {
 		}),
 	}
 	c.Flags().Var(&d, "duration", "keep the sandbox running for at least this long from now, up to 1h (default: its idle timeout)")
-	cli.AliasFlag(c.Flags(), "duration", "for")
 	return c
 }
 

@@ -24,7 +24,7 @@ func warnRelativeCwd(ctx context.Context, a *cli.App, api *client.Client, r clie
 	defer cancel()
 	paths, err := api.FilesAs(r.User).SandboxPaths(ctx, r.SandboxID)
 	if err != nil || paths.Home == paths.WorkingDir {
-		return // An older master cannot tell, and the command itself will report any other failure.
+		return // The command itself will report a failure.
 	}
 	a.Warnf("--cwd %q means %q, because relative paths start at the home directory; to start at the sandbox's working directory, write %q",
 		r.Cwd, path.Join(paths.Home, r.Cwd), path.Join(paths.WorkingDir, r.Cwd))

@@ -26,7 +26,6 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 				s, err := api.CreateSnapshot(c.Context(), r)
 				if err == nil {
 					warnHiddenByTemplate(c.Context(), a, api, r.Name)
-					err = confirmDurable(r.Durable, s.SnapshotID, s.Durable)
 				}
 				return a.ShowResult(s, err, func(w io.Writer) {
 					cli.Printf(w, "%v\n", s.SnapshotID)

@@ -84,17 +84,13 @@ func (s *simFlags) add(c *cobra.Command) {
 	f.IntVar(&s.run.Masters, "masters", s.run.Masters, "number of masters that share the load")
 	f.IntVar(&s.run.InFlight, "in-flight", s.run.InFlight, "maximum number of concurrent creates per master")
 	f.DurationVar(&s.run.Report, "report-interval", s.run.Report, "interval between a host's reports")
-	cli.AliasFlag(f, "report-interval", "report")
 	f.DurationVar(&s.run.Create, "create-time", s.run.Create, "mean time that a host takes to create a sandbox")
-	cli.AliasFlag(f, "create-time", "create")
 	f.Float64Var(&s.run.Lost, "loss-rate", 0, "fraction of host responses that are lost, 0 to 1")
-	cli.AliasFlag(f, "loss-rate", "lost")
 	f.BoolVar(&s.noTiming, "no-timing", false, "omit wall-clock measurements")
 
 	f.IntVar(&s.load.Creates, "creates", 10_000, "synthetic load: number of creates")
 	f.Float64Var(&s.load.PerSecond, "rate", 40, "synthetic load: creates per second")
 	f.DurationVar(&s.load.Lifetime, "lifetime", 20*time.Second, "synthetic load: mean lifetime of a sandbox; 0 means forever")
-	cli.AliasFlag(f, "lifetime", "life")
 	f.DurationVar(&s.load.Deadline, "deadline", 0, "synthetic load: time after which a create is abandoned; 0 means never")
 	f.IntVar(&s.load.Templates, "templates", 20, "synthetic load: number of templates; 0 means none")
 	f.Float64Var(&s.load.Skew, "skew", 1, "synthetic load: skew of template popularity; 0 is uniform, 1 is Zipf's law")
@@ -107,7 +103,6 @@ func (s *simFlags) add(c *cobra.Command) {
 	f.Int64Var(&s.hosts.Capacity.Slots, "host-slots", 100, "synthetic fleet: maximum number of sandboxes per host")
 	f.IntVar(&s.hosts.Zones, "zones", 3, "synthetic fleet: number of zones")
 	f.Float64Var(&s.hosts.TemplateShare, "template-coverage", 0.3, "synthetic fleet: fraction of hosts that have each template")
-	cli.AliasFlag(f, "template-coverage", "holding")
 }
 
 // These limits bound the memory and time of a synthetic run.

@@ -44,6 +44,5 @@ func CommitCommand(a *cli.App) *cobra.Command {
 	}
 	c.Flags().StringVar(&r.Alias, "alias", "", "stable name for the template")
 	c.Flags().BoolVar(&background, "detach", false, "return as soon as the job is accepted")
-	cli.AliasFlag(c.Flags(), "detach", "no-watch")
 	return c
 }

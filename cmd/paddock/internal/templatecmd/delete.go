@@ -44,7 +44,6 @@ deregisters them. A template that sandboxes use cannot be deleted.`,
 	f.BoolVar(&r.Force, "force", false, "cancel any running job of the template; sandboxes that use it are never affected")
 	f.BoolVar(&r.DryRun, "dry-run", false, "show what would be deleted, without deleting it")
 	f.BoolVar(&r.Sync, "wait", false, "wait up to a minute for hosts to remove their replicas")
-	cli.AliasFlag(f, "wait", "sync")
 	return c
 }
 

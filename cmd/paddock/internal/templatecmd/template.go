@@ -88,7 +88,6 @@ func listCommand(a *cli.App) *cobra.Command {
 	f.StringVar(&q.Status, "status", "", "filter by status, comma-separated: READY, PARTIALLY_READY, CREATING, FAILED, DELETING")
 	f.StringVar(&q.InstanceType, "instance-type", "", "filter by instance type")
 	f.StringVar(&q.AliasPrefix, "alias-prefix", "", "filter by alias prefix")
-	cli.AliasFlag(f, "alias-prefix", "alias")
 	f.StringVar(&q.Image, "image", "", "filter by a substring of the image's name or digest")
 	return c
 }
