@@ -7498,10 +7498,10 @@ components:
           type: integer
           format: int64
         finalized:
-          description: Lets the host write formats that version 0.3.0 cannot read.
+          description: True. Without it, a cubelet of 0.6.0 would write older formats.
           type: boolean
         without_0_4_0:
-          description: Lets the host write formats that version 0.4.0 cannot read.
+          description: True, for the same reason.
           type: boolean
       required:
         - requestID
@@ -7533,19 +7533,14 @@ components:
         default_driver:
           description: For sandboxes that specify none.
           type: string
-        volume_drivers:
-          description: Those of `drivers` that can mount volumes.
-          type: array
-          items:
-            type: string
         template_cache:
-          description: Can cache on-demand templates.
+          description: True; a master of 0.6.0 needs it.
           type: boolean
         egress_proxy:
           description: Can check names and inject headers.
           type: boolean
         egress_forms:
-          description: Knows NAME:PORT, query parameters and base64 in rules.
+          description: True; a master of 0.6.0 needs it.
           type: boolean
         cluster_label:
           description: The host's cluster, from cubelet.cluster_label.
@@ -7572,7 +7567,7 @@ components:
           type: integer
           format: int64
         driver_capabilities:
-          description: Says what each of `drivers` can do. Cubelets up to 0.3.0 send none.
+          description: Says what each of `drivers` can do.
           type: object
           additionalProperties:
             $ref: "#/components/schemas/DriverCapabilities"
@@ -7669,10 +7664,10 @@ components:
           type: integer
           format: int64
         finalized:
-          description: Lets the host write formats that version 0.3.0 cannot read.
+          description: True. Without it, a cubelet of 0.6.0 would write older formats.
           type: boolean
         without_0_4_0:
-          description: Lets the host write formats that version 0.4.0 cannot read.
+          description: True, for the same reason.
           type: boolean
       required:
         - requestID
@@ -9592,10 +9587,10 @@ components:
           items:
             type: string
         guests:
-          description: It can restore memory that comes with a guest other than its template's.
+          description: True; a master of 0.6.0 needs it.
           type: boolean
         areas:
-          description: It transfers packed state as live pages, and can use presigned links for that.
+          description: True; a master of 0.6.0 needs it.
           type: boolean
         takes_runtimes:
           description: It accepts other versions of runsc from a master.
@@ -9611,7 +9606,7 @@ components:
           additionalProperties:
             $ref: "#/components/schemas/Needs"
         runsc:
-          description: The installed version of runsc, on which new sandboxes start. Cubelets up to 0.5.0 do not report it.
+          description: The installed version of runsc, on which new sandboxes start.
           type: string
       required:
         - arch
@@ -10996,7 +10991,7 @@ components:
       required:
         - shared
     Sleepers:
-      description: Describes the disk space of a host's paused sandboxes. It is zero without `saved`. The package room interprets it.
+      description: Describes the disk space of a host's paused sandboxes. Without `saved`, only `vacant` is set. The package room interprets it.
       type: object
       properties:
         wake_room:

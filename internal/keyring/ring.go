@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/secretdb"
 )
 
@@ -137,10 +136,7 @@ func (r *Ring) Read(ctx context.Context, tx *store.Tx) (State, error) {
 	}
 	s, err := r.compare(pinned, rows)
 	if newest := s.Successor(s.Current); newest != nil { // the database is from before a rotation
-		var finalized bool
-		if finalized, err = installdb.Finalized(ctx, tx, installdb.Format4); finalized {
-			s.Current = newest
-		}
+		s.Current = newest
 	}
 	return s, err
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
-	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/testkit"
 )
 
@@ -265,7 +264,7 @@ func TestBacklogOutlastsARestart(t *testing.T) {
 	must(t, errOf(result()))
 }
 
-func TestBacklogTakesE2BCreatesOfNewInstallations(t *testing.T) {
+func TestBacklogTakesE2BCreates(t *testing.T) {
 	t.Parallel()
 	r, _ := smallRig(t, sqlite(t), 1)
 	ctx, q := t.Context(), client.SandboxCreateRequest{TemplateID: "app", E2B: &client.E2BOptions{}}
@@ -275,10 +274,6 @@ func TestBacklogTakesE2BCreatesOfNewInstallations(t *testing.T) {
 	awaitWaiting(t, r.api, 1)
 	must(t, r.api.DeleteSandbox(ctx, first))
 	must(t, errOf(second()))
-	must(t, r.m.db.Update(ctx, func(tx *store.Tx) error {
-		return errOf(tx.Exec(ctx, `INSERT INTO upgraded_from (format) VALUES (?)`, store.Format3))
-	}))
-	refused(t, errOf(r.api.CreateSandbox(ctx, q)), fault.NoCapacity)
 }
 
 func TestTimeoutCountsFromReadiness(t *testing.T) {

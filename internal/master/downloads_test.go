@@ -1,17 +1,15 @@
 package master_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
-func TestRecordingsAreValidatedAndAvoidOlderHosts(t *testing.T) {
+func TestRecordingsAreValidatedAndAvoidHostsWithoutThem(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, sqlite(t), patientCreates, func(c *config.Config) { c.WorkspaceAPI.EncryptionKey = "the key of the masters" })
 	r.start()
@@ -37,6 +35,4 @@ func TestRecordingsAreValidatedAndAvoidOlderHosts(t *testing.T) {
 	if refused(t, err, fault.Unsupported); !strings.Contains(err.Error(), "no host can mount recordings") {
 		t.Error(err)
 	}
-	r.execSQL(fmt.Sprint(`UPDATE installation SET finalized_step = `, installdb.StepDownloads-1))
-	refused(t, create(recording("data", "", "task")), fault.UpgradeNotFinalized)
 }

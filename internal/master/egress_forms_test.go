@@ -7,10 +7,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-func TestNewFormsOfRulesNeedAnUpgradedInstallation(t *testing.T) {
+func TestEachFormOfARuleReachesTheHost(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
-		r, h, u := secretsRig(t, dsn)
+		_, h, u := secretsRig(t, dsn)
 		must(t, u.setSecret("key", "pass", "a.example"))
 		id, query := u.sandbox(injecting("a.example")), injecting("a.example", "${secrets.key}")
 		query.Network.Inject[0].Header = "?Key"
@@ -23,13 +23,6 @@ func TestNewFormsOfRulesNeedAnUpgradedInstallation(t *testing.T) {
 		update := func(policy *client.NetworkConfig) (*client.Sandbox, error) {
 			return u.UpdateSandbox(t.Context(), client.SandboxUpdateRequest{SandboxID: id, Network: policy})
 		}
-		for _, q := range requests {
-			refused(t, errOf(u.CreateSandbox(t.Context(), q)), fault.Unsupported)
-			refused(t, errOf(update(q.Network)), fault.Unsupported)
-		}
-
-		h.egressForms = true
-		must(t, h.register(t.Context()))
 		for want, q := range requests {
 			shown, err := update(q.Network)
 			must(t, err)
@@ -37,12 +30,6 @@ func TestNewFormsOfRulesNeedAnUpgradedInstallation(t *testing.T) {
 			if want != "" {
 				h.expectValues(id, want)
 			}
-		}
-
-		r.execSQL(`UPDATE installation SET format = 3, finalized_step = 0`)
-		for _, q := range requests {
-			refused(t, errOf(u.CreateSandbox(t.Context(), q)), fault.UpgradeNotFinalized)
-			refused(t, errOf(update(q.Network)), fault.UpgradeNotFinalized)
 		}
 	})
 }

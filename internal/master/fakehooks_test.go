@@ -6,8 +6,6 @@ import (
 	"net/http"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -68,8 +66,6 @@ func (h *fakeHost) intercept(ctx context.Context, request any, _ *grpc.UnaryServ
 	case *hostpb.ListSandboxesRequest:
 		h.count("list")
 		err = own()
-	case *hostpb.ListChangesRequest: // The masters must read whole lists, because tests edit the host's contents.
-		err = status.Error(codes.Unimplemented, "unknown method")
 	case *hostpb.PauseSandboxRequest:
 		err = h.around("pause", q.GetSandboxId(), hooks.before, own, hooks.after)
 	case *hostpb.ResumeSandboxRequest:

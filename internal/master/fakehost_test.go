@@ -50,12 +50,10 @@ type fakeHost struct {
 	// What it registers.
 	zone           string
 	drivers        []string
-	templateCache  bool
 	defaultDriver  string
 	volumeDrivers  []string
 	vmCapabilities []string
 	abilities      map[string]host.DriverCapabilities
-	egressForms    bool
 	egressProxy    bool
 	capabilities   []string
 
@@ -233,9 +231,16 @@ func (h *fakeHost) once(ctx context.Context, registered *bool) {
 }
 
 func (h *fakeHost) register(ctx context.Context) error {
+	drivers, abilities := (&host.Registration{Drivers: h.drivers}).OfferedDrivers(), map[string]host.DriverCapabilities{}
+	for _, d := range drivers {
+		abilities[d] = host.DriverCapabilities{
+			SavesFiles: d != host.DriverMicroVM, SavesMemory: d == host.DriverRunsc, Volumes: slices.Contains(h.volumeDrivers, d),
+		}
+	}
+	maps.Copy(abilities, h.abilities)
 	return h.Register(ctx, h.tell, h.port, roleapi.HostRegisterRequest{
-		Zone: h.zone, EgressProxy: h.egressProxy, EgressForms: h.egressForms, TemplateCache: h.templateCache,
-		Drivers: h.drivers, DefaultDriver: h.defaultDriver, VolumeDrivers: h.volumeDrivers, DriverCapabilities: h.abilities,
+		Zone: h.zone, EgressProxy: h.egressProxy,
+		Drivers: drivers, DefaultDriver: h.defaultDriver, DriverCapabilities: abilities,
 		RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities,
 	})
 }

@@ -3,7 +3,6 @@ package master_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -199,19 +198,4 @@ func (r *rig) rewindHost(id host.ID) {
 	r.update(func(ctx context.Context, tx *store.Tx) error {
 		return tx.ExecAll(ctx, 1, `UPDATE installation_location SET counter = 1 WHERE name = ?`, []byte(installdb.Host(id)))
 	})
-}
-
-func TestHostsLearnThatTheLastReleaseCannotReturn(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, sqlite(t))
-	r.start()
-	for i, step := range []int{installdb.StepCounters, installdb.StepCounters - 1} {
-		r.execSQL(fmt.Sprint(`UPDATE installation SET finalized_step = `, step))
-		answer, err := roleapi.NewHostClient(r.front.URL, hostToken).RegisterWithAnswer(t.Context(), roleapi.HostRegisterRequest{
-			NodeID: fmt.Sprint("host", i), HostIP: "127.0.0.1", GRPCPort: 1 + i, InstanceType: "cubebox", HostOrigin: roleapi.HostOrigin{Machine: "a/1"},
-		})
-		if err != nil || !answer.Finalized || answer.Without040 != (i == 0) {
-			t.Errorf("at step %d: %+v, %v", step, answer, err)
-		}
-	}
 }

@@ -21,7 +21,5 @@ func TestIdlePauseIsHonoredOrRejected(t *testing.T) {
 	}
 	refused(t, create(100, &client.E2BOptions{PauseFilesOnly: true}), fault.InvalidInput)
 	refused(t, create(100, nil), fault.NoHost)
-	r.execSQL(`UPDATE installation SET format = 3, finalized_step = 0`)
-	refused(t, create(100, nil), fault.UpgradeNotFinalized)
 	must(t, create(-1, nil))
 }

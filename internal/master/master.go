@@ -68,6 +68,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/templates/progress"
 	"github.com/paddock-dev/paddock/internal/tenant"
@@ -188,13 +189,16 @@ func New(d Deps) (m *Master, err error) {
 	m.routing = routing.New(m.db, m.outbox, c.Redis)
 	m.egress = &egress.Service{
 		DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, Hosts: m.hostConns,
-		CheckNames: c.Master.DomainFilter == client.DomainFilterNames,
+		CheckNames: c.Master.DomainFilter != client.DomainFilterAddresses,
 	}
 
 	fetcher := &templates.Fetcher{Tasks: m.tasks} // It is completed below, because trials need creates, and creates need fetches.
 	uptime := deletion.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
 	onHosts := deletion.Guard{Uptime: uptime}
-	pausedDisk := &masterdb.PausedDisk{DB: m.db, Setting: c.Master.PausedDisk}
+	pausedDisk := host.ReserveSaved
+	if c.Master.PausedDisk == string(host.ReserveFull) {
+		pausedDisk = host.ReserveFull
+	}
 	m.verifier = &templates.Verifier{
 		DB: m.db, Log: d.Log, Center: center, Tasks: m.tasks, Heal: c.Master.HealRebuild,
 		DistributeTimeout: c.Master.DistributeTimeout, LocalArtifactDir: c.ArtifactStore.Dir,
@@ -204,7 +208,7 @@ func New(d Deps) (m *Master, err error) {
 		Egress: m.egress, Images: m.verifier, Runsc: c.Cubelet.Runsc, RunscVersion: d.RunscVersion,
 		Transfer: transfer.New(transfer.Config{
 			Store: c.ArtifactStore, Hosts: m.hostConns, Keys: m.keys.Materials, Log: d.Log,
-			Format: copies.FormatOf(m.db), CheckIdentity: copies.SameStore(m.db),
+			CheckIdentity: copies.SameStore(m.db),
 		}),
 		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Retention: c.Master.DurableRetention,
 		Interval: max(c.Master.SweepInterval, time.Second),
@@ -230,7 +234,6 @@ func New(d Deps) (m *Master, err error) {
 		evictor.StoreDir = c.ArtifactStore.StateDir
 	}
 	m.backlog = backlog.New(backlog.Config{DB: m.db, Log: d.Log, Metrics: d.Metrics, Fleet: m.fleet, Placer: m.placer})
-	m.hostConns.AwaitEviction = evictor.AwaitEviction
 	m.lifecycle = lifecycle.New(lifecycle.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
 		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,
@@ -251,7 +254,7 @@ func New(d Deps) (m *Master, err error) {
 		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle,
 		Copies: m.copies, Holders: m.holders, Integrity: m.integrity, Moves: m.moves,
 		CreateTimeout: c.Master.CreateTimeout, GuestsOpen: c.Auth.GuestsOpen(), Fetcher: fetcher, FetchTimeout: c.Master.FetchTimeout,
-		Backlog: m.backlog, Authorize: m.tenants.Authorize, E2BWaitMode: c.Master.E2BWait,
+		Backlog: m.backlog, Authorize: m.tenants.Authorize, E2BWaits: c.Master.E2BWait != "off",
 	})
 	m.access = access.New(access.Config{
 		DB: m.db, Log: d.Log, Audit: m.audit, Hosts: m.hostConns, Lifecycle: m.lifecycle,
@@ -326,13 +329,16 @@ func New(d Deps) (m *Master, err error) {
 	}
 	m.pruner = retention.New(m.db, d.Log, d.Metrics, c.Master.SweepInterval, c.Master.AuditRetention)
 	m.recounter = &quota.Recounter{DB: m.db, Log: d.Log, Interval: c.Master.SweepInterval}
-	m.versions = recovery.Versions{DB: m.db, Uptime: uptime, SweepInterval: c.Master.SweepInterval}
+	m.versions = recovery.Versions{DB: m.db, Uptime: uptime}
 	if d.Store != nil { // The tests of the scheduler's rules have no database.
 		d.Metrics.MustRegister(m.overview.Metrics(), m.copies.Metrics(), m.kubeNodes)
 	}
 	m.handler, err = m.newHandler(d)
 	return m, err
 }
+
+// Prepare completes the counters and the index of labels of a database that has none yet. Call it before serving.
+func (m *Master) Prepare(ctx context.Context) error { return m.recounter.CountFirst(ctx) }
 
 // Handler serves the HTTP API.
 func (m *Master) Handler() http.Handler { return m.handler }
@@ -388,7 +394,6 @@ func (m *Master) sweepSteps() []sweep.Step {
 		m.cleaner.SweepSteps(),
 		m.reconciler.SweepSteps(),
 		m.events.SweepSteps(),
-		m.versions.SweepSteps(),
 		m.routing.SweepSteps(),
 		m.create.ReservationSweepSteps(),
 	)

@@ -17,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/test/testkit"
 )
@@ -120,8 +119,6 @@ func TestNamesAreHonoredOrRejected(t *testing.T) {
 	} {
 		refused(t, errOf(r.api.CreateSandboxes(ctx, q)), fault.Unsupported)
 	}
-	r.execSQL(fmt.Sprint(`UPDATE installation SET finalized_step = `, installdb.StepNames-1))
-	refused(t, r.createError(namedCreate("dev")), fault.UpgradeNotFinalized)
 	if n := len(r.sandboxes()); n != 0 {
 		t.Errorf("the refusals left %d sandboxes", n)
 	}
@@ -158,23 +155,12 @@ func TestTheEndOfAnIDMustBeUnique(t *testing.T) {
 			return err
 		})
 		r.execSQL(`DELETE FROM sandbox_label`) // as for the rows of 0.4.0
-		r.execSQL(`UPDATE installation SET finalized_step = 37, counted_us = 0`)
+		r.execSQL(`UPDATE installation SET counted_us = 0`)
 		r.start()
-		check := func() {
-			refused(t, errOf(r.api.FindSandbox(t.Context(), "89abcdef")), fault.InvalidInput)
-			refused(t, errOf(r.api.FindSandbox(t.Context(), "389abcdef")), fault.SandboxNotFound)
-			wantFound(t, r.api, "289abcdef", ids[1])
-			wantFound(t, r.api, ids[2][1:], ids[2])
-		}
-		check()
-		r.crash()
-		r.execSQL(fmt.Sprint(`UPDATE installation SET finalized_step = `, store.LatestStep()))
-		r.start()
-		testkit.Eventually(t, "the index is trusted", func() bool {
-			counted, err := store.Read(t.Context(), r.db, func(tx *store.Tx) (bool, error) { return installdb.Counted(t.Context(), tx) })
-			return err == nil && counted
-		})
-		check()
+		refused(t, errOf(r.api.FindSandbox(t.Context(), "89abcdef")), fault.InvalidInput)
+		refused(t, errOf(r.api.FindSandbox(t.Context(), "389abcdef")), fault.SandboxNotFound)
+		wantFound(t, r.api, "289abcdef", ids[1])
+		wantFound(t, r.api, ids[2][1:], ids[2])
 	})
 }
 

@@ -34,10 +34,6 @@ func newCacheRig(t *testing.T, dsn string, change ...func(*running)) *rig {
 	return r
 }
 
-func (r *rig) cacheHost(i int) *fakeHost {
-	return r.hostWith(i, func(h *fakeHost) { h.templateCache = true })
-}
-
 func evictAll(h *fakeHost) { clear(h.Artifacts) }
 
 func failFetches(code *fault.Code) func(*fakeHost) {
@@ -55,7 +51,7 @@ func TestOnDemandTemplateIsFetchedAtFirstUse(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newCacheRig(t, dsn, func(p *running) { p.Repair(loopInterval) })
-		holder, other, old := r.cacheHost(0), r.cacheHost(1), r.host(2, plenty)
+		holder, other := r.host(0, plenty), r.host(1, plenty)
 		job := r.template(alias("task"), onDemand)
 		if other.holds(job.ArtifactID) {
 			holder, other = other, holder
@@ -74,10 +70,6 @@ func TestOnDemandTemplateIsFetchedAtFirstUse(t *testing.T) {
 				t.Errorf("fetches: %v", h.ensured)
 			}
 		})
-		refused(t, r.createOn("task", old), fault.NoHost)
-		if n := old.called("ensure") + old.called("create"); n != 0 {
-			t.Errorf("%d calls to a host without a cache", n)
-		}
 
 		holder.set(evictAll)
 		other.set(evictAll)
@@ -104,7 +96,7 @@ func TestOnDemandTemplateIsFetchedAtFirstUse(t *testing.T) {
 func TestOnDemandFetchIsSharedAndOutlivesItsCreate(t *testing.T) {
 	t.Parallel()
 	r := newCacheRig(t, sqlite(t))
-	h := r.cacheHost(0)
+	h := r.host(0, plenty)
 	r.template(alias("task"), onDemand)
 	release := make(chan struct{})
 	finish := sync.OnceFunc(func() { close(release) })
@@ -157,7 +149,7 @@ func TestOnDemandFetchIsSharedAndOutlivesItsCreate(t *testing.T) {
 func TestOnDemandFailures(t *testing.T) {
 	t.Parallel()
 	r := newCacheRig(t, sqlite(t))
-	h := r.cacheHost(0)
+	h := r.host(0, plenty)
 	r.template(alias("task"), onDemand)
 	r.template(alias("scoped"), onDemand, func(q *client.FromImageRequest) { q.DistributionScope = []string{string(h.id)} })
 	h.set(evictAll)
@@ -182,7 +174,7 @@ func TestOnDemandFailures(t *testing.T) {
 	h.set(failFetches(fault.PeerUnavailable))
 	h.set(evictAll)
 
-	other := r.cacheHost(1)
+	other := r.host(1, plenty)
 	refused(t, r.createOn("scoped", other), fault.NoHost)
 	created, err := r.create("task")
 	if err != nil || created.HostID != string(other.id) {
@@ -198,7 +190,7 @@ func TestOnDemandFailures(t *testing.T) {
 	}
 
 	// Two idle hosts outscore the busy one, which alone needs no fetch.
-	r.cacheHost(2).set(failFetches(fault.PeerUnavailable))
+	r.host(2, plenty).set(failFetches(fault.PeerUnavailable))
 	other.set(func(h *fakeHost) {
 		h.report = func(q *roleapi.HostStatusRequest) { q.Allocated.MilliCPU, q.Allocated.MemBytes = 60_000, 60<<30 }
 	})
@@ -211,22 +203,17 @@ func TestOnDemandFailures(t *testing.T) {
 	refused(t, err, fault.InvalidInput)
 }
 
-func TestOnDemandIsAutomaticOnlyOnANewInstallation(t *testing.T) {
+func TestOnDemandIsAutomatic(t *testing.T) {
 	t.Parallel()
 	r := newCacheRig(t, sqlite(t))
-	r.cacheHost(0)
+	r.host(0, plenty)
 	job := r.template(alias("new"), distributed(client.DistributionAuto))
 	pooled := r.hostWith(1, func(h *fakeHost) {
-		h.templateCache, h.report = true, func(q *roleapi.HostStatusRequest) { q.KeepWarm = []string{"new"} }
+		h.report = func(q *roleapi.HostStatusRequest) { q.KeepWarm = []string{"new"} }
 	})
 	testkit.Eventually(t, "a host fetches the template of its warm pool", func() bool { return pooled.holds(job.ArtifactID) })
-	r.update(func(ctx context.Context, tx *store.Tx) error {
-		_, err := tx.Exec(ctx, `INSERT INTO upgraded_from (format) VALUES (?)`, store.Format2)
-		return err
-	})
-	r.template(alias("upgraded"), distributed(client.DistributionAuto))
-	if fresh, upgraded := r.shown("new"), r.shown("upgraded"); fresh.Distribution != "on_demand" || upgraded.Distribution != "" || len(upgraded.Replicas) != 2 {
-		t.Errorf("new: %+v\nupgraded: %+v", fresh, upgraded)
+	if fresh := r.shown("new"); fresh.Distribution != "on_demand" {
+		t.Errorf("%+v", fresh)
 	}
 }
 
@@ -234,7 +221,7 @@ func TestCreatesPreferAHostWithMostOfTheImage(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newCacheRig(t, dsn)
-		hosts := []*fakeHost{r.cacheHost(0), r.cacheHost(1), r.cacheHost(2), r.cacheHost(3)}
+		hosts := []*fakeHost{r.host(0, plenty), r.host(1, plenty), r.host(2, plenty), r.host(3, plenty)}
 		job := r.template(alias("task"), onDemand)
 		must(t, errOf(r.api.ShareTemplate(t.Context(), job.TemplateID, true)))
 		r.update(func(ctx context.Context, tx *store.Tx) error {

@@ -158,6 +158,7 @@ func newRig(t *testing.T, dsn string, change ...func(*config.Config)) *rig {
 	})
 	r.center = newFakeCenter(t, r.front.URL)
 	c := config.Default()
+	c.Master.DomainFilter = client.DomainFilterAddresses // Most fake hosts have no egress proxy.
 	c.Auth = config.Auth{APIKey: apiKey, CallbackToken: callbackToken, HostToken: hostToken}
 	c.Master.Addr, c.Master.DownloadBaseURL, c.Master.TemplateCenterAddr = r.front.URL, r.front.URL, r.center.front.URL
 	c.Master.CreateTimeout, c.Master.DistributeTimeout = 6*time.Second, 6*time.Second
@@ -207,6 +208,7 @@ func (r *rig) process(change ...func(*running)) *running {
 	var err error
 	p.Master, err = master.New(master.Deps{Config: r.cfg, Store: p.db, Log: slog.New(slog.NewTextHandler(io.MultiWriter(r.said, testLog{r.t}), &slog.HandlerOptions{Level: slog.LevelDebug})), Metrics: prometheus.NewRegistry()})
 	must(r.t, err)
+	must(r.t, p.Prepare(r.t.Context()))
 	p.Quicken(min(loopInterval, r.cfg.Master.SweepInterval))
 	for _, f := range change {
 		f(p)

@@ -152,13 +152,9 @@ func TestKeyRotationWithTwoMasters(t *testing.T) {
 func TestKeyRotationSurvivesRestores(t *testing.T) {
 	t.Parallel()
 	r := keyRig(t, sqlite(t))
-	setFormat := func(format int) { r.onKeyTables(fmt.Sprint(`UPDATE installation SET format = `, format)) }
 	m := r.startWithKeys("second", "first")
 	must(t, m.set("one"))
 	r.saveKeyTables()
-	setFormat(3)
-	refused(t, m.rotate(), fault.UpgradeNotFinalized)
-	setFormat(4)
 	must(t, m.rotate())
 	m = r.startWithKeys("third", "second", m)
 	must(t, m.rotate())
@@ -180,11 +176,8 @@ func TestKeyRotationSurvivesRestores(t *testing.T) {
 		t.Error("a master did not report its replaced key")
 	}
 
-	setFormat(3)
 	m = r.startWithKeys("third", "", m)
 	must(t, m.set("two"))
-	r.expectClosedTo("first", 0) // for version 0.3.0
-	setFormat(4)
 	s, err := m.GetEncryptionKey(t.Context())
 	if err != nil || s.KeyID != third || len(s.Holders) != 1 || len(s.Holders[0].KeyIDs) != 3 {
 		t.Errorf("%+v, %v", s, err)

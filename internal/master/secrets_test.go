@@ -15,7 +15,6 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
@@ -270,23 +269,6 @@ func TestHeartbeatsRepairSecrets(t *testing.T) {
 	if n := other.calls["update"]; n > 0 {
 		t.Errorf("a host that only claims the sandbox got %d updates", n)
 	}
-}
-
-func TestOnlyNewInstallationsCheckNamesByDefault(t *testing.T) {
-	t.Parallel()
-	db := newRig(t, sqlite(t)).db
-	expect := func(setting, want string) {
-		t.Helper()
-		if got, err := egress.ResolveFilter(t.Context(), db, setting); err != nil || got != want {
-			t.Errorf("%s: got %s, %v", setting, got, err)
-		}
-	}
-	expect(config.Default().Master.DomainFilter, client.DomainFilterNames)
-	must(t, db.Update(t.Context(), func(tx *store.Tx) error {
-		return errOf(tx.Exec(t.Context(), `INSERT INTO upgraded_from (format) VALUES (?)`, store.Format2))
-	}))
-	expect(config.Default().Master.DomainFilter, client.DomainFilterAddresses)
-	expect(client.DomainFilterNames, client.DomainFilterNames)
 }
 
 func TestRecoveredOrphanGetsNoSecrets(t *testing.T) {

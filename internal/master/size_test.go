@@ -68,12 +68,6 @@ func TestSizeFollowsTemplateAndSnapshot(t *testing.T) {
 	}
 	refused(t, build("much"), fault.InvalidInput)
 	refused(t, build("128Mi"), fault.InvalidInput) // below the default
-	r.execSQL(`UPDATE installation SET format = 3, finalized_step = 0`)
-	refused(t, build("1Gi"), fault.UpgradeNotFinalized)
-	fromArtifact := client.TemplateContainer{Image: client.ContainerImage{Image: r.shown("sized").ArtifactID}}
-	fromArtifact.MaxResources = &client.ResourceLimit{CPU: "2"}
-	refused(t, errOf(r.api.CreateTemplate(ctx, client.TemplateCreateRequest{Containers: []client.TemplateContainer{fromArtifact}})), fault.UpgradeNotFinalized)
-	refused(t, resizeTo(t, r.api, id, "4", ""), fault.UpgradeNotFinalized)
 }
 
 func TestResizeRejectionsKeepTheSize(t *testing.T) {

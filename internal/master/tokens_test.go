@@ -3,7 +3,6 @@ package master_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -16,7 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -57,18 +55,6 @@ func TestEveryHandOutCarriesShortLivedTokens(t *testing.T) {
 			t.Errorf("%s, an hour later: %v", use, err)
 		}
 	}
-}
-
-// A template center of 0.5.0 knows no tickets that are bound to a host.
-func TestHostsGetTheEarlierTicketUntilTheUpgradeIsFinalized(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, sqlite(t))
-	r.start()
-	r.execSQL(fmt.Sprint(`UPDATE installation SET finalized_step = `, installdb.StepRevocation-1))
-	h := r.host(0, plenty)
-	r.template(alias("base"))
-	q := h.asked(t)
-	must(t, r.keyOf(r.artifact(q.GetArtifactId()), auth.ForDownload).Check(q.GetToken(), time.Now(), "the download"))
 }
 
 // A host whose token is over gets another, in the same round; one that always

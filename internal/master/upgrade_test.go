@@ -26,7 +26,7 @@ func TestFinalizeRefusesWhileAnEarlierReleaseRuns(t *testing.T) {
 				return err
 			})
 		}
-		sql(`UPDATE installation SET format = 3, finalized_step = 0`)
+		sql(`UPDATE installation SET finalized_step = 46`)
 		r.start()
 		// refusedFor repeats sign, the sign of life of an outdated process, during the call.
 		refusedFor := func(words string, sign func()) {
@@ -53,19 +53,12 @@ func TestFinalizeRefusesWhileAnEarlierReleaseRuns(t *testing.T) {
 		proxy.Stopped = true
 		must(t, report(roleapi.HeaderHostToken, hostToken, proxy))
 		refused(t, report(roleapi.HeaderHostToken, "wrong", proxy), fault.TokenRejected)
-		refused(t, report(roleapi.HeaderAPIKey, apiKey, roleapi.ProcessReport{ID: "unreported", Role: "proxy", Version: "1.0.0"}), fault.InvalidInput)
-
-		// Version 0.3.0 reports nothing, and prunes every expired submission.
-		refusedFor("master or cloud runs 0.3.0", func() { sql(`DELETE FROM submission WHERE created_us < 1`) })
 
 		old := roleapi.NewHostClient(r.front.URL, hostToken)
-		registration := roleapi.HostRegisterRequest{NodeID: "old", HostIP: "127.0.0.1", GRPCPort: 1, InstanceType: "cubebox", Version: "0.3.0"}
-		refused(t, old.Register(ctx, registration), fault.OlderVersionRunning)
-		refusedFor("cubelet old runs 0.3.0", func() { _ = old.Register(ctx, registration) })
-		registration.Version = "0.5.0"
+		registration := roleapi.HostRegisterRequest{NodeID: "old", HostIP: "127.0.0.1", GRPCPort: 1, InstanceType: "cubebox", Version: "0.6.0"}
 		must(t, old.Register(ctx, registration))
-		refusedFor("cubelet old runs 0.5.0", func() { _ = old.Register(ctx, registration) })
-		if own, err := r.api.Installation(ctx); err != nil || own.Finalized || own.Format != 3 {
+		refusedFor("cubelet old runs 0.6.0", func() { _ = old.Register(ctx, registration) })
+		if own, err := r.api.Installation(ctx); err != nil || own.Finalized {
 			t.Fatalf("after the refusals: %+v, %v", own, err)
 		}
 

@@ -80,7 +80,4 @@ func TestReadOnlyVolumeRules(t *testing.T) {
 	}
 	keeps(2000, 0)
 	refused(t, r.api.DeleteVolume(ctx, "data"), fault.VolumeInUse)
-
-	must(t, r.db.Update(ctx, func(tx *store.Tx) error { return tx.ExecVersioned(ctx, `UPDATE installation SET format = 3`) }))
-	refused(t, r.createError(reading("data", "copy-2")), fault.UpgradeNotFinalized)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func newCaller(base, header, secret, peer string) apicall.Caller {
-	return apicall.Caller{Base: strings.TrimRight(base, "/"), Header: header, Secret: secret, Peer: peer, HTTP: apicall.NewHTTPClient(nil), Prepare: Propagate}
+	return apicall.Caller{Base: strings.TrimRight(base, "/"), Header: header, Secret: secret, Peer: peer, HTTP: apicall.NewHTTPClient(nil), Prepare: prepare}
 }
 
 // WithTLS returns c after giving it a TLS configuration, which may be nil.

@@ -23,10 +23,9 @@ type HostRegisterRequest struct {
 	InstanceType  string            `json:"instance_type" api:"required"` // the host type, such as "cubebox"
 	Drivers       []string          `json:"drivers,omitempty"`            // available runtimes; empty means runsc
 	DefaultDriver string            `json:"default_driver,omitempty"`     // for sandboxes that specify none
-	VolumeDrivers []string          `json:"volume_drivers,omitempty"`     // those of Drivers that can mount volumes
-	TemplateCache bool              `json:"template_cache,omitempty"`     // can cache on-demand templates
+	TemplateCache bool              `json:"template_cache,omitempty"`     // true; a master of 0.6.0 needs it
 	EgressProxy   bool              `json:"egress_proxy,omitempty"`       // can check names and inject headers
-	EgressForms   bool              `json:"egress_forms,omitempty"`       // knows NAME:PORT, query parameters and base64 in rules
+	EgressForms   bool              `json:"egress_forms,omitempty"`       // true; a master of 0.6.0 needs it
 	ClusterLabel  string            `json:"cluster_label,omitempty"`      // the host's cluster, from cubelet.cluster_label
 	Zone          string            `json:"zone,omitempty"`               // the host's zone, from cubelet.zone
 	Labels        map[string]string `json:"labels,omitempty"`             // the labels that the host declares
@@ -35,7 +34,7 @@ type HostRegisterRequest struct {
 	Version       string            `json:"version"`                      // the release that it runs
 	Revision      int64             `json:"revision,omitempty"`           // the host's counter; lower revisions predate this registration
 
-	// DriverCapabilities says what each of Drivers can do. Cubelets up to 0.3.0 send none.
+	// DriverCapabilities says what each of Drivers can do.
 	DriverCapabilities map[string]host.DriverCapabilities `json:"driver_capabilities,omitempty"`
 	// Guest is the SHA-256 of the guest that the host supplies, if any.
 	Guest string `json:"guest_sha256,omitempty"`
@@ -55,14 +54,14 @@ type HostOrigin struct {
 	ComparedUS int64        `json:"compared_us,omitempty"`   // that of the last response; it reveals a further rewind while the mark is held back
 }
 
-// HostMarkAnswer is the master's response to a HostOrigin. An older master sends none of it.
+// HostMarkAnswer is the master's response to a HostOrigin.
 type HostMarkAnswer struct {
 	Mark       host.Mark `json:"mark,omitempty,omitzero"` // absent: the host keeps its mark
 	Suspended  string    `json:"suspended,omitempty"`     // why that mark does not match the database
 	ComparedUS int64     `json:"compared_us,omitempty"`   // while suspended: the database's time of this comparison, in Unix microseconds
-	// Finalized lets the host write formats that version 0.3.0 cannot read.
+	// Finalized is true. Without it, a cubelet of 0.6.0 would write older formats.
 	Finalized bool `json:"finalized,omitempty"`
-	// Without040 lets the host write formats that version 0.4.0 cannot read.
+	// Without040 is true, for the same reason.
 	Without040 bool `json:"without_0_4_0,omitempty"`
 }
 

@@ -19,8 +19,8 @@ const (
 	PathRouteKnown  = "/cube/route/known"
 )
 
-// HeaderIdlePause marks the route lookups of a proxy that honors Route.IdlePause.
-const HeaderIdlePause = "X-Paddock-Idle-Pause"
+// A master of 0.6.0 refuses a lookup without this header.
+const headerIdlePause = "X-Paddock-Idle-Pause"
 
 // Route holds a sandbox's location and access rules.
 type Route struct {
@@ -79,7 +79,7 @@ func (c *HostClient) Route(ctx context.Context, id string) (Route, error) {
 	proxy := c.Repeating(apicall.OnFailover)
 	proxy.Prepare = func(r *http.Request) {
 		c.Prepare(r)
-		r.Header.Set(HeaderIdlePause, "true")
+		r.Header.Set(headerIdlePause, "true")
 	}
 	if err := proxy.Call(ctx, http.MethodGet, PathRoute+"?sandbox_id="+url.QueryEscape(id), nil, &resp); err != nil || resp.Route == nil {
 		return Route{}, err

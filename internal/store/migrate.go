@@ -159,17 +159,3 @@ func (s *Store) applyMigrations(ctx context.Context, o Options) error {
 	}
 	return nil
 }
-
-// Format2 is the format of version 0.2.0. A database that was never in it belongs to a new installation,
-// which may have other defaults than an upgraded one.
-const Format2 = 2
-
-// Format3 is the format of version 0.3.0.
-const Format3 = 3
-
-// UpgradedFrom reports whether the database was once in the given released format.
-func (s *Store) UpgradedFrom(ctx context.Context, format int) (bool, error) {
-	return Read(ctx, s, func(tx *Tx) (bool, error) {
-		return tx.Row(ctx, `SELECT format FROM upgraded_from WHERE format = ?`, []any{format}, new(int))
-	})
-}

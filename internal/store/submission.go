@@ -121,31 +121,12 @@ func (tx *Tx) DeleteResponse(ctx context.Context, holder, id string, response []
 	return err
 }
 
-// pruneMarker is the holder and the ID of an expired submission whose creation time is negative.
-const pruneMarker = "prune marker"
-
-// PlacePruneMarker stores a submission that only versions up to 0.3.0 prune, and reports whether it was missing.
-func (tx *Tx) PlacePruneMarker(ctx context.Context) (placed bool, _ error) {
-	if found, err := tx.HasPruneMarker(ctx); found || err != nil {
-		return false, err
-	}
-	key := []byte(pruneMarker)
-	err := tx.Insert(ctx, ErrLostRace, insertResponse, key, key, []byte{}, []byte{}, -1)
-	return err == nil, err
-}
-
-// HasPruneMarker reports whether the submission of PlacePruneMarker is stored.
-func (tx *Tx) HasPruneMarker(ctx context.Context) (bool, error) {
-	key := []byte(pruneMarker)
-	return tx.Row(ctx, `SELECT 1 FROM submission WHERE holder = ? AND id = ?`, []any{key, key}, new(int))
-}
-
 // PruneSubmissions deletes up to limit responses that are older than SubmissionRetention.
 func (tx *Tx) PruneSubmissions(ctx context.Context, limit int) (int64, error) {
 	before := tx.Now.Add(-SubmissionRetention).UnixMicro()
 	old, err := Collect(ctx, tx, func(r Scanner) (s [2][]byte, err error) {
 		return s, r.Scan(&s[0], &s[1])
-	}, `SELECT holder, id FROM submission WHERE created_us >= 0 AND created_us < ? ORDER BY created_us LIMIT ?`, before, limit)
+	}, `SELECT holder, id FROM submission WHERE created_us < ? ORDER BY created_us LIMIT ?`, before, limit)
 	if err != nil {
 		return 0, err
 	}

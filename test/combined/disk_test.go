@@ -49,8 +49,7 @@ func (w *world) buildLarge() {
 }
 
 func (w *world) snapshotBehindWakeRoom() {
-	// A host of 0.5.0 cannot get that room for a snapshot.
-	host := oneOf(w, without(hostIDs, oldHost)...)
+	host := oneOf(w, hostIDs...)
 	s := w.submit(w.draw(nil, tiedTo(host)))
 	w.hosts.addBulk(host, s.id, 32<<20) // That is more than all paused sandboxes of the host have saved.
 	w.crowdDisks(host, true)

@@ -26,9 +26,6 @@ import (
 
 const hostToken = "efefefefefefefefefefefefefefefefefefefefefefefefefefefefefefefef"
 
-// oldHost is the fake host that treats a lack of disk as a host of 0.5.0 does.
-const oldHost = "host2"
-
 // hosts is what the test does to hosts behind the master's back.
 type hosts interface {
 	start(id string)
@@ -83,9 +80,6 @@ func newFakeHosts(w *world) hosts {
 	for i, id := range hostIDs {
 		o := fakehost.Options{
 			ID: host.ID(id), Token: hostToken, DiskRule: fakehost.AwaitsEvictions, OwnDisk: true, Guests: true, Dir: w.Dir, Intercept: delayTransitions,
-		}
-		if id == oldHost {
-			o.DiskRule = fakehost.RefusesAtOnce
 		}
 		h := fakehost.New(o, host.Resources{MilliCPU: 64_000, MemBytes: 64 << 30, DiskBytes: int64(3+i) << 30, Slots: hostSlots})
 		h.Origin.Machine = host.Machine(id + "/boot")

@@ -120,8 +120,6 @@ func (h *Host) awaitEvictions(ctx context.Context, try func() error) error {
 		switch {
 		case !waits:
 			return err
-		case h.o.DiskRule == RefusesAtOnce:
-			return h.refusal(l.claim, "")
 		case time.Since(began) > room.EvictionWait:
 			return h.refusal(l.claim, room.StayTooSlow)
 		}

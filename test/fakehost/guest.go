@@ -150,6 +150,11 @@ func (h *Host) HoldSandbox(r *hostpb.HoldSandboxRequest, stream hostpb.HostServi
 	})
 }
 
+// Attach fails as it does for a guest that cannot reattach commands, so the master uses Exec.
+func (*Host) Attach(hostpb.HostService_AttachServer) error {
+	return serve.GRPCError(fault.New(fault.GuestOutdated, "a fake guest cannot reattach commands"))
+}
+
 // Exec knows cat, tee, and a sleep that lasts until a signal. Other commands succeed at once.
 func (h *Host) Exec(stream hostpb.HostService_ExecServer) error {
 	first, err := stream.Recv()

@@ -35,7 +35,7 @@ type Reporting struct {
 func AllFeatures() roleapi.HostRegisterRequest {
 	drivers := []string{host.DriverRunsc}
 	return roleapi.HostRegisterRequest{
-		Drivers: drivers, VolumeDrivers: drivers, DefaultDriver: host.DriverRunsc, TemplateCache: true, EgressProxy: true, EgressForms: true,
+		Drivers: drivers, DefaultDriver: host.DriverRunsc, TemplateCache: true, EgressProxy: true, EgressForms: true,
 		DriverCapabilities: map[string]host.DriverCapabilities{
 			host.DriverRunsc: {SavesFiles: true, SavesMemory: true, Volumes: true, ReadOnlyVolumes: true, IdlePause: true, Downloads: true},
 		},

@@ -29,11 +29,9 @@ import (
 type DiskRule int
 
 const (
-	// ReservesWholeDisks keeps the whole disk of each paused sandbox, as a host of 0.4.0 does. Nothing is evicted.
+	// ReservesWholeDisks keeps the whole disk of each paused sandbox. Nothing is evicted.
 	ReservesWholeDisks DiskRule = iota
-	// RefusesAtOnce keeps only what they have saved, and refuses a call that needs that space, as a host of 0.5.0 does.
-	RefusesAtOnce
-	// AwaitsEvictions also keeps only what they have saved, and lets such a call wait for the master's evictions.
+	// AwaitsEvictions keeps only what they have saved, and lets a call that needs that space wait for the master's evictions.
 	AwaitsEvictions
 )
 

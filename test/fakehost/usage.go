@@ -79,9 +79,6 @@ func (h *Host) usage() usage {
 		u.wanted = max(u.wanted, h.short(l))
 	}
 	u.sleepers.Excess = max(u.sleepers.Excess, u.wanted)
-	if h.o.DiskRule != AwaitsEvictions {
-		u.sleepers.Margin, u.sleepers.Vacant = 0, 0 // Older hosts do not report them.
-	}
 	return u
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
-	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/test/scale"
 	"github.com/paddock-dev/paddock/test/service"
@@ -55,8 +54,8 @@ func TestChangesAreNoticedBetweenFullPasses(t *testing.T) {
 	})
 }
 
-// The filled rows stand for those of an older master, which keeps neither counters nor labels.
-func TestCountersAreTrustedOnlyAfterFinalizing(t *testing.T) {
+// The rows were filled without counters and labels, so the first count has made both.
+func TestRecountsCorrectTheCounters(t *testing.T) {
 	onBoth(t, func(t *testing.T, r *rig) {
 		answers := func() (all []any) {
 			usage, err := r.tenant.GetTenantUsage(t.Context(), client.TenantUsageQuery{})
@@ -86,26 +85,12 @@ func TestCountersAreTrustedOnlyAfterFinalizing(t *testing.T) {
 			}
 			return all
 		}
-		r.exec(`UPDATE installation SET finalized_step = 37`)
 		want := answers()
 		if held := want[0].(client.TenantHoldings); held.Sandboxes < int64(r.Sleeping/2) {
 			t.Fatalf("the tenant holds %+v", held)
 		}
-		check := func(when string) {
-			t.Helper()
-			if !reflect.DeepEqual(answers(), want) {
-				t.Errorf("%s, the answers differ from those that the rows give", when)
-			}
-		}
 		r.start()
-		r.awaitSweeps(3)
-		if check("before finalizing"); r.count(`SELECT counted_us FROM installation`) != 0 {
-			t.Error("the counters are trusted while an older master may write")
-		}
-		r.exec(`UPDATE installation SET finalized_step = ?`, store.LatestStep())
 		recounted := func() bool { return r.count(`SELECT counted_us FROM installation`) > 1 }
-		testkit.Eventually(t, "the first recount", recounted)
-		check("after finalizing")
 
 		r.exec(`UPDATE counter SET objects = objects + 7`)
 		if reflect.DeepEqual(answers(), want) {
@@ -113,7 +98,9 @@ func TestCountersAreTrustedOnlyAfterFinalizing(t *testing.T) {
 		}
 		r.exec(`UPDATE installation SET counted_us = 1`)
 		testkit.Eventually(t, "the next recount", recounted)
-		check("after a recount")
+		if !reflect.DeepEqual(answers(), want) {
+			t.Error("the recount has not restored the answers")
+		}
 	})
 }
 
@@ -127,11 +114,6 @@ func TestAnOutageExpiresNothing(t *testing.T) {
 			r.exec(`UPDATE host SET heard_us = 1`)
 			must(t, r.Fleet.Report(t.Context()))
 		}
-		r.exec(`UPDATE installation SET finalized_step = 37`)
-		if outage(); overdue() != 0 {
-			t.Errorf("an older master would expire %d sandboxes", overdue())
-		}
-		r.exec(`UPDATE installation SET finalized_step = ?`, store.LatestStep())
 		if outage(); overdue() != int64(r.Running+r.Sleeping) {
 			t.Error("the heartbeats wrote the sandboxes")
 		}

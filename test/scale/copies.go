@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -34,12 +35,19 @@ type manifestWriter struct {
 
 var errWritten = errors.New("the manifest is written")
 
-func (w manifestWriter) Set(_ context.Context, _ string, manifest []byte) error {
+func (w manifestWriter) Set(_ context.Context, key string, manifest []byte) error {
+	if !strings.HasSuffix(key, chunks.ManifestSuffix) {
+		return nil
+	}
 	if err := os.WriteFile(w.path, manifest, 0o600); err != nil {
 		return err
 	}
 	return errWritten
 }
+
+func (manifestWriter) Sync(...string) error { return nil }
+
+func (manifestWriter) List(context.Context, string, func(string, blob.Info) error) error { return nil }
 
 func (manifestWriter) Remove(context.Context, string) error { return nil }
 
@@ -73,7 +81,7 @@ func (in *Installation) writeCopies(ctx context.Context, dir string) error {
 		}
 		name := ID("copy-", i)
 		to := chunks.New(manifestWriter{path: filepath.Join(dir, name+chunks.ManifestSuffix)}, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable})
-		if _, err := to.PutSealed(ctx, keys[TenantOf(i)], chunks.Sealed{Name: name, Metadata: metadata}, nil, chunks.Source{}); !errors.Is(err, errWritten) {
+		if _, err := to.PutPacked(ctx, keys[TenantOf(i)], chunks.Packed{Sealed: chunks.Sealed{Name: name, Metadata: metadata}, Family: name}, nil, chunks.Source{}); !errors.Is(err, errWritten) {
 			return err
 		}
 	}

@@ -55,6 +55,7 @@ func newRig(t *testing.T, dsn string, size scale.Size) *rig {
 	t.Cleanup(r.Fleet.Close)
 	must(t, r.AddPrototype(t.Context(), r.url))
 	must(t, r.Fill(t.Context(), c.ArtifactStore.StateDir))
+	must(t, r.newMaster().Prepare(t.Context()))
 	r.tenant = client.New(r.url, r.Keys[0], client.WithRetryTime(0))
 	return r
 }

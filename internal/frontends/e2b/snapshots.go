@@ -70,7 +70,7 @@ func (c *call) lookUp(given string, asTemplate func(name) error) (found []client
 	return []client.Snapshot{*s}, nil
 }
 
-// isUnknownName reports whether the master knows no snapshot of some name. A master of 0.5.0 rejects every name as invalid.
+// isUnknownName reports whether the master knows no snapshot of some name. No snapshot can have an invalid one.
 func isUnknownName(err error) bool {
 	return errors.Is(err, fault.SnapshotNotFound) || errors.Is(err, fault.InvalidInput)
 }

@@ -63,11 +63,11 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 			return c.runOnce()
 		}
 		err = c.attach(attach)
-		switch outdated := errors.Is(err, fault.GuestOutdated) || errors.Is(err, errors.ErrUnsupported); {
+		switch outdated := errors.Is(err, fault.GuestOutdated); {
 		case outdated && attach.GetCommandId() == "":
 			return c.runOnce()
 		case outdated:
-			return fault.New(fault.CommandLost, "sandbox %s now has a host or a guest that cannot reattach commands", id)
+			return fault.New(fault.CommandLost, "sandbox %s now has a guest that cannot reattach commands", id)
 		case attach.GetCommandId() == "" && !c.ready && hostconn.IsDown(svc.Hosts.HintRetry(s.ctx, id, err)):
 			return err // A new command does not wait for a host that is not just restarting.
 		}

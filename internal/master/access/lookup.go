@@ -2,10 +2,8 @@ package access
 
 import (
 	"context"
-	"errors"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -70,21 +68,9 @@ func (svc *Service) callHost(
 		defer done()
 		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		err = refuseOldHost(hostconn.Error(limited, call(limited, client, s), s.HostID), s)
+		err = hostconn.Error(limited, call(limited, client, s), s.HostID)
 	}
 	return svc.Hosts.HintRetry(ctx, id, err)
-}
-
-// refuseOldHost explains the error of a call that the sandbox's host does not know, and returns others unchanged.
-func refuseOldHost(err error, s sandbox.Sandbox) error {
-	if !errors.Is(err, errors.ErrUnsupported) {
-		return err
-	}
-	return &fault.Error{
-		Code:    fault.Unsupported,
-		Message: "host " + string(s.HostID) + " of sandbox " + string(s.ID) + " runs a release that does not have this call",
-		Remedy:  "upgrade the host",
-	}
 }
 
 // liveHost returns the host client of a sandbox that has not terminated.

@@ -53,7 +53,7 @@ func (svc *Service) serveWatch(w http.ResponseWriter, r *http.Request) error {
 			return c.classify(err)
 		}
 		defer done()
-		return c.classify(refuseOldHost(c.watch(request), c.sandbox))
+		return c.classify(c.watch(request))
 	})
 }
 

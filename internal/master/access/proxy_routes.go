@@ -24,12 +24,6 @@ func (svc *Service) serveRoute(r *http.Request) (resp roleapi.RouteAnswer, err e
 		return resp, err
 	}
 	route, err := svc.viewRoute(r.Context(), sandbox.ID(given))
-	// A caller without the header, such as a proxy of 0.3.0, bypasses the host, which would pause the sandbox during a request.
-	if err == nil && route.IdlePause && r.Header.Get(roleapi.HeaderIdlePause) == "" {
-		return resp, &fault.Error{
-			Code: fault.Unsupported, Message: "the proxy is too old for the idle pause of sandbox " + given, Remedy: "upgrade the proxy",
-		}
-	}
 	return roleapi.RouteAnswer{Envelope: httpapi.OK(r, ""), Route: &route}, err
 }
 

@@ -121,9 +121,6 @@ func (svc *Service) send(ctx context.Context, sub Subject, u UploadOptions) (c s
 	if err != nil {
 		return c, err
 	}
-	if req.Flat, err = svc.hasOlderHost(ctx); err != nil {
-		return c, err
-	}
 	req.Verify = slices.ContainsFunc(earlier, IsCorrupt)
 	if err := svc.Transfer.Check(ctx); err != nil {
 		return c, err
@@ -181,14 +178,6 @@ func (svc *Service) send(ctx context.Context, sub Subject, u UploadOptions) (c s
 		svc.AdvanceStore(ctx)
 	}
 	return c, err
-}
-
-// hasOlderHost reports whether a host of 0.4.0 is running, which must be able to install new copies too.
-func (svc *Service) hasOlderHost(ctx context.Context) (bool, error) {
-	view, now, err := svc.Fleet.View(ctx)
-	return err == nil && slices.ContainsFunc(view.Hosts(), func(f host.Record) bool {
-		return f.Restore != nil && !f.Restore.Areas && host.HealthOf(f, now, svc.HostStaleAfter) != host.Unknown
-	}), err
 }
 
 func beginUpload(ctx context.Context, tx *store.Tx, sub Subject, name string, u UploadOptions) error {

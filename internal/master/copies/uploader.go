@@ -73,8 +73,7 @@ func (svc *Service) LogFailedUpload(ctx context.Context, err error) {
 	}
 }
 
-// hosts returns the hosts to upload from. In the mode auto, there are none unless several hosts are registered and the
-// installation is recent enough to have that default.
+// hosts returns the hosts to upload from. In the mode auto, there are none unless several hosts are registered.
 func (u *Uploader) hosts(ctx context.Context) ([]host.Record, error) {
 	svc := u.Service
 	var registered int
@@ -90,9 +89,6 @@ func (u *Uploader) hosts(ctx context.Context) ([]host.Record, error) {
 	}
 	if registered < 2 {
 		return nil, nil
-	}
-	if upgraded, err := svc.DB.UpgradedFrom(ctx, store.Format2); err != nil || upgraded {
-		return nil, err
 	}
 	return hosts, nil
 }

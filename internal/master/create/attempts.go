@@ -270,9 +270,6 @@ func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Record) (*ho
 	defer cancel()
 	resp, err := client.CreateSandbox(bounded, req)
 	switch {
-	case err == nil && len(resp.GetSandbox().GetVolumeIds()) != len(p.volumeMounts):
-		// An older cubelet ignores the fields that it does not know, and has started the sandbox without its volumes.
-		return nil, fault.New(fault.Unsupported, "host %s did not mount the volumes of sandbox %s: upgrade its cubelet", f.ID, p.row.ID)
 	case err == nil:
 		return resp, nil
 	// The host may notice the deadline before this master does.

@@ -52,8 +52,8 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = job.read(r, &req)
 	}
-	if err == nil && job.wait == 0 {
-		job.wait, err = svc.defaultWait(r.Context(), req)
+	if err == nil && job.wait == 0 && req.E2B != nil && svc.E2BWaits {
+		job.wait = svc.E2BWait
 	}
 	var other *reused
 	if err == nil {

@@ -7,16 +7,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
-// checkDownloads rejects a recording while a master may still start that would not deliver the sandbox's CA.
+// checkDownloads rejects a recording while the key that protects the sandbox's CA is missing.
 func (p *plan) checkDownloads(ctx context.Context, tx *store.Tx) error {
 	if p.spec.Downloads == nil {
 		return nil
-	}
-	if i, err := installdb.Get(ctx, tx); err != nil || i.FinalizedStep < installdb.StepDownloads {
-		return cmp.Or(err, fault.New(fault.UpgradeNotFinalized, "record or replay downloads"))
 	}
 	return p.secrets.Keys.Check(ctx, tx)
 }

@@ -60,9 +60,6 @@ func (svc *Service) createOrReuse(r *http.Request, job *waitable, req client.San
 	if err := checkCreate(&req); err != nil {
 		return nil, err
 	}
-	if err := svc.DB.CheckNamesAllowed(r.Context()); err != nil {
-		return nil, err
-	}
 	for start, wait := time.Now(), job.wait; ; {
 		err := svc.createIfFree(r, job, req.Name)
 		taken, ok := errors.AsType[sandboxdb.NameTakenError](err)

@@ -145,7 +145,7 @@ func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
 	if err := p.secrets.Check(ctx, tx, p.owner, netpolicy.Injections(p.spec.Network)); err != nil {
 		return err
 	}
-	if err := cmp.Or(p.checkIdlePause(ctx, tx), p.checkDownloads(ctx, tx), grants.CheckForms(ctx, tx, p.spec.Network)); err != nil {
+	if err := cmp.Or(spec.CheckIdlePause(p.req), p.checkDownloads(ctx, tx)); err != nil {
 		return err
 	}
 	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.spec.Egress)

@@ -23,8 +23,8 @@ type readOnlyMount struct {
 	target string
 }
 
-// readVolumes notes the volumes whose latest state the requests mount read-only. It removes the suffix ":ro", with
-// which clients make a master of 0.3.0 refuse such a mount.
+// readVolumes notes the volumes whose latest state the requests mount read-only. It removes the suffix ":ro", which
+// clients of 0.6.0 append to such a name.
 func (w *waitable) readVolumes(requests ...client.SandboxCreateRequest) {
 	for _, r := range requests {
 		for i := range r.NamedVolumes {

@@ -60,7 +60,7 @@ type Config struct {
 	CreateTimeout time.Duration
 	FetchTimeout  time.Duration
 	GuestsOpen    bool
-	E2BWaitMode   string // auto, on or off
+	E2BWaits      bool // a create through the E2B API waits for E2BWait by default
 }
 
 // Service creates sandboxes.

@@ -49,19 +49,6 @@ func (w *waitable) read(r *http.Request, req *client.SandboxCreateRequest) (err 
 	return cmp.Or(err, w.takeImage(req))
 }
 
-// defaultWait returns the wait of a single create that asks for none.
-func (svc *Service) defaultWait(ctx context.Context, req client.SandboxCreateRequest) (time.Duration, error) {
-	if req.E2B == nil || svc.E2BWaitMode == "off" {
-		return 0, nil
-	}
-	if svc.E2BWaitMode == "auto" {
-		if upgraded, err := svc.DB.UpgradedFrom(ctx, store.Format3); err != nil || upgraded {
-			return 0, err
-		}
-	}
-	return svc.E2BWait, nil
-}
-
 // createWhenRoom runs a create as soon as it fits. Another master, or a create that does not wait, may take the
 // room first; it then waits again.
 func (svc *Service) createWhenRoom(r *http.Request, w *waitable) error {

@@ -97,25 +97,9 @@ func (svc *Service) Check(ctx context.Context, tx *store.Tx, owner string, rules
 func CheckHost(h host.Record, e *hostpb.Egress) error {
 	if netpolicy.NeedsProxy(e) && !h.EgressProxy {
 		return fault.New(fault.Unsupported,
-			"host %s has no egress proxy, which injection rules and the checking of names need: upgrade its cubelet", h.ID)
-	}
-	if form := netpolicy.NewForm(netpolicy.ToConfig(e)); form != "" && !h.EgressForms {
-		return fault.New(fault.Unsupported, "host %s does not support %s: upgrade its cubelet", h.ID, form)
+			"host %s has no egress proxy, which injection rules and the checking of names need", h.ID)
 	}
 	return nil
-}
-
-// ResolveFilter replaces master.domain_filter: auto. An upgraded installation keeps filtering by
-// address, because its sandboxes may use other ports of their allowed domains.
-func ResolveFilter(ctx context.Context, db *store.Store, setting string) (string, error) {
-	if setting != "auto" {
-		return setting, nil
-	}
-	upgraded, err := db.UpgradedFrom(ctx, store.Format2)
-	if upgraded {
-		return client.DomainFilterAddresses, err
-	}
-	return client.DomainFilterNames, err
 }
 
 // WithFilter sets how e, which may be nil, enforces its domains, and returns it.

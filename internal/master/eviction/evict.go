@@ -21,7 +21,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -35,8 +34,8 @@ var (
 
 // checkAllowed returns errNotAllowed unless the installation and its store let sandboxes leave a host.
 func (ev *Evictor) checkAllowed(ctx context.Context, f host.Record) error {
-	if mode, err := ev.PausedDisk.Get(ctx); mode != host.ReserveSaved {
-		return cmp.Or(err, errNotAllowed)
+	if ev.PausedDisk != host.ReserveSaved {
+		return errNotAllowed
 	}
 	if ev.StoreDir != "" {
 		if own := ev.readStoreDisk(); own == "" || f.Disk == "" || own == f.Disk {
@@ -47,9 +46,6 @@ func (ev *Evictor) checkAllowed(ctx context.Context, f host.Record) error {
 }
 
 func (ev *Evictor) checkEviction(ctx context.Context, tx *store.Tx, from host.ID) error {
-	if inst, err := installdb.Get(ctx, tx); err != nil || inst.FinalizedStep < installdb.StepEviction {
-		return cmp.Or(err, errNotAllowed)
-	}
 	if verdict, err := ev.Deletion.Check(ctx, tx, from); !verdict.Allowed() {
 		return cmp.Or(err, errNotAllowed)
 	}

@@ -28,7 +28,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
-	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
@@ -59,7 +58,7 @@ type Config struct {
 	Copies     *copies.Service
 	Holders    *holders.Service
 	Deletion   deletion.Guard
-	PausedDisk *masterdb.PausedDisk
+	PausedDisk host.PausedDisk
 	Metrics    prometheus.Registerer
 	Uploads    bool   // It may upload a sandbox that is not durable yet.
 	StoreDir   string // the directory of durable copies; empty on S3
@@ -83,8 +82,8 @@ type evictions struct {
 	skip map[sandbox.ID]time.Time // until when; only the running round uses it
 
 	// Evictor.mu guards these.
-	running chan struct{} // closed at the end of the round; nil if there is none
-	trimAt  time.Time     // when the next round for the host's excess may begin
+	running bool
+	trimAt  time.Time // when the next round for the host's excess may begin
 	rest    rest
 }
 
@@ -111,9 +110,8 @@ func (ev *Evictor) ofLocked(id host.ID) *evictions {
 type aim int
 
 const (
-	forExcess  aim = iota // The host is beyond its mark, and nothing waits.
-	forClaims             // Operations wait on the host, which says when they have enough.
-	forRefusal            // A host of 0.5.0 has refused an operation, which is repeated after each eviction.
+	forExcess aim = iota // The host is beyond its mark, and nothing waits.
+	forClaims            // Operations wait on the host, which says when they have enough.
 )
 
 // EvictExcess starts the evictions that a host's heartbeat asks for, in the background.
@@ -125,50 +123,24 @@ func (ev *Evictor) EvictExcess(id host.ID, heartbeat roleapi.HostStatusRequest) 
 	}
 }
 
-// AwaitEviction evicts one sandbox from a host of 0.5.0, which has refused the sandbox id with the given usage. It
-// reports whether the call is worth repeating.
-func (ev *Evictor) AwaitEviction(ctx context.Context, from host.ID, id sandbox.ID, usage *hostpb.HostTruth) bool {
-	ev.Fleet.ObserveUsage(from, usage)
-	f, err := ev.record(ctx, from)
-	if err != nil || ev.whyStay(from, f.Disk, f.Sleepers.Bytes) != "" {
-		return false
-	}
-	need, offer := ev.Fleet.Ledger.ReservedFor(id), room.OfferOf(&f)
-	disk := room.Claim{Kind: room.Create, Bytes: need.DiskBytes}
-	free := f.Allocatable.Sub(f.Allocated)
-	free.DiskBytes = offer.Obtainable(disk)
-	lacksDisk := f.Sleepers.Excess > 0 || disk.Bytes > offer.Left(disk)
-	if !lacksDisk || !need.Fits(free) {
-		return false
-	}
-	select {
-	case <-ev.start(from, forRefusal):
-	case <-time.After(2 * patience): // A long round may have freed enough already.
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
-// start begins a round unless one is running, and returns the channel that is closed at its end. The round does not
+// start begins a round unless one is running. The round does not
 // run as the caller, whose tenant sees only its own sandboxes.
-func (ev *Evictor) start(id host.ID, a aim) <-chan struct{} {
+func (ev *Evictor) start(id host.ID, a aim) {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
 	h := ev.ofLocked(id)
-	if h.running != nil || a == forExcess && time.Now().Before(h.trimAt) {
-		return h.running
+	if h.running || a == forExcess && time.Now().Before(h.trimAt) {
+		return
 	}
-	h.running = make(chan struct{})
+	h.running = true
 	ev.Tasks.Go(ev.Tasks.Context(), func(ctx context.Context) {
 		next := ev.round(audit.AsComponent(ctx, "evictor"), id, h, a)
 		ev.mu.Lock()
 		defer ev.mu.Unlock()
 		h.rest = next
 		h.trimAt = time.Now().Add(ev.Copies.Interval)
-		close(h.running)
-		h.running = nil
+		h.running = false
 	})
-	return h.running
 }
 
 // round evicts from a host when it is its turn among the rounds of all masters. If it cannot reach its aim, it returns
@@ -215,8 +187,8 @@ func (ev *Evictor) record(ctx context.Context, id host.ID) (host.Record, error) 
 	return f, nil
 }
 
-// wanted returns the latest report of a host, and whether a round that has evicted some sandboxes needs another.
-func (ev *Evictor) wanted(ctx context.Context, id host.ID, a aim, evicted int) (_ host.Record, more bool, _ error) {
+// wanted returns the latest report of a host, and whether a round needs another eviction.
+func (ev *Evictor) wanted(ctx context.Context, id host.ID, a aim) (_ host.Record, more bool, _ error) {
 	f, err := ev.record(ctx, id)
 	switch {
 	case err != nil || f.ID == "":
@@ -225,8 +197,6 @@ func (ev *Evictor) wanted(ctx context.Context, id host.ID, a aim, evicted int) (
 		return f, false, errDraining
 	case a == forExcess:
 		return f, f.Sleepers.Excess > 0, nil
-	case a == forRefusal:
-		return f, evicted == 0, nil
 	}
 	// Only the host knows whether another master or a delete has freed enough, or the operation has left.
 	answer, err := hostconn.Call(ctx, ev.Hosts, f, hostpb.HostServiceClient.GetUsage, &hostpb.GetUsageRequest{})
@@ -237,7 +207,7 @@ func (ev *Evictor) wanted(ctx context.Context, id host.ID, a aim, evicted int) (
 // evictInOrder evicts the sandboxes that have slept longest, until the round has reached its aim. It returns
 // errNoneLeft if all the others must stay.
 func (ev *Evictor) evictInOrder(ctx context.Context, id host.ID, h *evictions, a aim) (evicted int, _ error) {
-	f, more, err := ev.wanted(ctx, id, a, 0)
+	f, more, err := ev.wanted(ctx, id, a)
 	if !more {
 		return 0, err
 	}
@@ -282,7 +252,7 @@ func (ev *Evictor) evictInOrder(ctx context.Context, id host.ID, h *evictions, a
 			ev.Log.WarnContext(ctx, "failed to evict a paused sandbox; it stays on its host",
 				slog.String("sandbox_id", string(sleeper)), slog.String("error", err.Error()))
 		}
-		if f, more, err = ev.wanted(ctx, id, a, evicted); !more {
+		if f, more, err = ev.wanted(ctx, id, a); !more {
 			return evicted, err
 		}
 	}

@@ -14,7 +14,7 @@ import (
 const (
 	staySameDisk   = "artifact_store.state_dir is on the same disk"
 	stayDraining   = "the host is being drained"
-	stayNotAllowed = "the upgrade is not finalized, deletion is suspended, or the store's disk is unknown"
+	stayNotAllowed = "deletion is suspended, or the store's disk is unknown"
 	stayNoneLeft   = "they cannot be uploaded, or no host could take them back"
 	stayFailed     = "the last eviction failed with "
 )

@@ -58,9 +58,6 @@ func CheckBuild(ctx context.Context, tx *store.Tx, r client.FromImageRequest) er
 	if r.Build != nil {
 		policy = netpolicy.Merge(policy, r.Build.Network)
 	}
-	if err := CheckForms(ctx, tx, policy); err != nil {
-		return err
-	}
 	switch p := auth.PrincipalOf(ctx); {
 	case p.IsOperator():
 		return nil

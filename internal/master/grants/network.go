@@ -1,18 +1,15 @@
 package grants
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -28,18 +25,6 @@ func CheckNetwork(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 		return err
 	}
 	return checkStoredEgress(p, s, d)
-}
-
-// CheckForms rejects a policy that the previous release would misread, until the upgrade is finalized.
-func CheckForms(ctx context.Context, tx *store.Tx, c *client.NetworkConfig) error {
-	form := netpolicy.NewForm(c)
-	if form == "" {
-		return nil
-	}
-	if ok, err := installdb.Finalized(ctx, tx, installdb.Format4); !ok {
-		return cmp.Or(err, fault.New(fault.UpgradeNotFinalized, "use %s", form))
-	}
-	return nil
 }
 
 func checkStoredEgress(p auth.Principal, s sandbox.Sandbox, d template.Definition) error {

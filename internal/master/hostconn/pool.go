@@ -20,7 +20,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
-	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // dialTimeout bounds how long a host that is switched off can delay a call.
@@ -34,9 +33,6 @@ var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.
 
 // Pool is a connection pool with one connection to each host.
 type Pool struct {
-	// AwaitEviction serves hosts of 0.5.0; see RetryAfterEvictions. It may be nil.
-	AwaitEviction func(context.Context, host.ID, sandbox.ID, *hostpb.HostTruth) (retry bool)
-
 	db         *masterdb.DB
 	token      config.Secret
 	tls        *mtls.Keyring
@@ -62,12 +58,8 @@ func NewPool(db *masterdb.DB, token config.Secret, keyring *mtls.Keyring) *Pool 
 	}
 }
 
-// Client returns the client of a host. It connects on first use. If the host's cubelet is too old,
-// every call of the client fails as if the host were unreachable.
+// Client returns the client of a host. It connects on first use.
 func (d *Pool) Client(f host.Record) (hostpb.HostServiceClient, error) {
-	if f.TooOld() {
-		return hostpb.NewHostServiceClient(refusedConn{f}), nil
-	}
 	to := targetOf(f)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -83,8 +75,7 @@ func (d *Pool) Client(f host.Record) (hostpb.HostServiceClient, error) {
 	if c == nil {
 		options := append(d.tls.DialHost(string(f.ID), d.token),
 			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}),
-			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)),
-			grpc.WithChainUnaryInterceptor(d.evictingInterceptor(f.ID)))
+			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)))
 		if d.tls != nil {
 			options = append(options, grpc.WithPerRPCCredentials(identityCheck{d, f.ID, func() { d.drop(to, c) }}))
 		}

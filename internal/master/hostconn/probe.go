@@ -17,7 +17,6 @@ const probeTimeout = 2500 * time.Millisecond
 func (d *Pool) Probe(ctx context.Context, f host.Record) (host.Machine, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	f.Version = "" // The recorded version may be too old for a call, but an upgraded cubelet may have this address now.
 	fresh := NewPool(d.db, d.token, d.tls)
 	defer fresh.Close()
 	resp, err := Call(ctx, fresh, f, hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{})

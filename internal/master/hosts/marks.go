@@ -47,11 +47,7 @@ func (svc *Service) compareMark(
 	suspension := installdb.Location{Name: name, Problem: problem, Seen: seen}.Err()
 	if suspension == nil {
 		svc.suspended.Delete(id)
-		answer.Mark = host.Mark(next)
-		own, err := installdb.Get(ctx, tx)
-		answer.Finalized = own.Format >= installdb.Format4
-		answer.Without040 = own.FinalizedStep >= installdb.StepCounters
-		return answer, err
+		return roleapi.HostMarkAnswer{Mark: host.Mark(next), Finalized: true, Without040: true}, nil
 	}
 	if logged, _ := svc.suspended.Swap(id, problem); logged != problem {
 		svc.Log.ErrorContext(ctx, "deletion is suspended", slog.String("host_id", string(id)), logs.Err(suspension))

@@ -29,8 +29,8 @@ func (svc *Service) serveRegister(r *http.Request, req roleapi.HostRegisterReque
 	}
 	ctx := r.Context()
 	registration := registrationOf(req)
-	if registration.TooOld() {
-		return resp, svc.refuseOldCubelet(ctx, r, registration)
+	if err := roleapi.CheckPeer(r.Header, "the cubelet of host "+string(registration.ID), registration.Version); err != nil {
+		return resp, err
 	}
 	c, err := svc.newClaim(r, registration)
 	if err != nil {
@@ -82,7 +82,6 @@ func registrationOf(req roleapi.HostRegisterRequest) host.Registration {
 		Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver, Restore: req.Restore,
 		DriverCapabilities: req.DriverCapabilities, Guest: req.Guest, Machine: req.Machine,
 		EgressProxy: req.EgressProxy, EgressForms: req.EgressForms, MicroVMCapabilities: req.MicroVMCapabilities,
-		VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))),
 		TemplateCache: req.TemplateCache, RunscCapabilities: req.RunscCapabilities,
 	}
 }
@@ -110,10 +109,6 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	if err != nil {
 		return resp, err
 	}
-	pausedDisk, err := svc.PausedDisk.Get(ctx)
-	if err != nil {
-		return resp, err
-	}
 	retired, err := svc.RetiredRuntimes(ctx)
 	if err != nil {
 		return resp, err
@@ -133,7 +128,7 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	svc.Fleet.ObserveHeartbeat(id, unlessRetired(status, stored.Runsc, retired))
 	svc.Egress.Refresh(ctx, id, req.Secrets)
 	svc.Lifecycle.PauseIdle(ctx, id, req.Idle)
-	if req.Sleepers.Excess > 0 && status.Sleepers.Stay == "" {
+	if (req.Sleepers.Excess > 0 || req.DiskWanted > 0) && status.Sleepers.Stay == "" {
 		svc.EvictExcess(id, req)
 	}
 	for _, t := range warm {
@@ -144,7 +139,7 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	return roleapi.HostStatusAnswer{
 		Envelope: httpapi.OK(r, req.RequestID), Quota: &stored.Quota, ArtifactsDigest: stored.ArtifactsDigest,
 		Warm: warm, DeletedTemplates: deleted, Authorities: svc.TLS.Authorities(), HostMarkAnswer: stored.mark,
-		PausedDisk: pausedDisk, SleepersStay: status.Sleepers.Stay, RetiredRuntimes: retired,
+		PausedDisk: svc.PausedDisk, SleepersStay: status.Sleepers.Stay, RetiredRuntimes: retired,
 	}, nil
 }
 
@@ -168,8 +163,8 @@ func (svc *Service) storeHeartbeat(
 	if h.Machine != req.Machine { // This error makes the machine register, and the registration decides whether it is a duplicate.
 		return h, fault.New(fault.HostUnknown, "this machine has not registered as host %s", id)
 	}
-	if h.TooOld { // It registered with an earlier master. This makes it register again, and learn why it is refused.
-		return h, fault.New(fault.HostUnknown, "host %s has not registered with this version", id)
+	if err := roleapi.CheckPeer(r.Header, "the cubelet of host "+string(id), h.Version); err != nil {
+		return h, err
 	}
 	if h.HeartbeatAt.Before(svc.Uptime.HeardSince(tx.Now)) {
 		if err := tx.Apart(func() error { return sandboxdb.RestartIdleTimers(ctx, tx, id) }); err != nil {
@@ -195,7 +190,7 @@ func (svc *Service) storeHeartbeat(
 }
 
 // unlessRetired returns a host's status, which is not ready if its installed runsc was retired for the whole
-// installation. The master decides this, because cubelets up to 0.5.0 know nothing of such retirements.
+// installation.
 func unlessRetired(s host.Status, installed string, retired []string) host.Status {
 	if slices.Contains(retired, installed) {
 		s.Ready = false

@@ -47,7 +47,7 @@ type Service struct {
 	Prefetch             func(context.Context, template.ID, host.ID) // It fetches an on-demand template in the background.
 	StartMoves           func()
 	RetiredRuntimes      func(context.Context) ([]string, error)
-	PausedDisk           *masterdb.PausedDisk
+	PausedDisk           host.PausedDisk
 	WhySleepersStay      func(host.ID, roleapi.HostStatusRequest) string // It returns "" if they may be evicted.
 	EvictExcess          func(host.ID, roleapi.HostStatusRequest)        // It works in the background.
 

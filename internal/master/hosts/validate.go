@@ -45,8 +45,6 @@ func checkRegistration(r roleapi.HostRegisterRequest) error {
 		return fault.New(fault.InvalidInput, "drivers must be at most %d names of at most %d characters", maxDrivers, spec.MaxTypeLength)
 	case r.DefaultDriver != "" && !slices.Contains(r.Drivers, r.DefaultDriver):
 		return fault.New(fault.InvalidInput, "default_driver %.64q is not one of drivers", r.DefaultDriver)
-	case slices.ContainsFunc(r.VolumeDrivers, func(d string) bool { return !slices.Contains(r.Drivers, d) }):
-		return fault.New(fault.InvalidInput, "volume_drivers must be among drivers")
 	case !capabilitiesFit(r.RunscCapabilities) || !capabilitiesFit(r.MicroVMCapabilities):
 		return fault.New(fault.InvalidInput,
 			"runsc_capabilities and microvm_capabilities must be at most %d names of at most %d characters",

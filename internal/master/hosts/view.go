@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -38,9 +37,6 @@ func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record, p
 		h.Drain, err = svc.drainView(ctx, tx, f)
 	}
 	h.Warnings = append(suspensionWarnings(f.ID, problems), duplicateWarnings(f, tx.Now)...)
-	if f.TooOld() {
-		h.Warnings = append(h.Warnings, hostconn.TooOldReason(f))
-	}
 	h.Reason = unschedulableReason(f, health, h.Drain, tx.Now)
 	if q := f.Settings.Quota; q.Revision > 0 || f.QuotaRevision > 0 {
 		h.Quota = &client.HostQuotaState{

@@ -24,8 +24,7 @@ import (
 // Local damage is damage to the saved state on a host. A current durable copy repairs it in place, so the object keeps
 // its host and its generation.
 
-// askHost has a host verify an object, or with an empty id its cached versions of volumes. It returns fault.Unsupported
-// for a host of 0.4.0.
+// askHost has a host verify an object, or with an empty id its cached versions of volumes.
 func (svc *Service) askHost(ctx context.Context, on host.ID, id string, read bool) (*hostpb.VerifyStateResponse, error) {
 	f, err := svc.Copies.Responsive(ctx, on)
 	if err != nil {
@@ -38,12 +37,7 @@ func (svc *Service) askHost(ctx context.Context, on host.ID, id string, read boo
 	ctx, cancel := context.WithTimeout(ctx, svc.Copies.Timeout)
 	defer cancel()
 	resp, err := conn.VerifyState(ctx, &hostpb.VerifyStateRequest{Id: id, Quick: !read})
-	if err = hostconn.Error(ctx, err, on); errors.Is(err, errors.ErrUnsupported) {
-		err = &fault.Error{
-			Code: fault.Unsupported, Message: "host " + string(on) + " is too old to verify its saved state", Remedy: "upgrade the host",
-		}
-	}
-	return resp, err
+	return resp, hostconn.Error(ctx, err, on)
 }
 
 // CanVerify returns nil if a host can verify its saved state, and otherwise the reason.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/egress"
-	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -30,11 +29,8 @@ func (svc *Service) sealPolicy(ctx context.Context, id sandbox.ID, policy *clien
 // checkPolicy rejects the next policy of s if its host cannot enforce it, or a new rule cannot use its
 // secrets. Existing rules pass, so that a policy can still be narrowed after a secret is deleted.
 func (svc *Service) checkPolicy(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, policy *client.NetworkConfig) error {
-	if err := grants.CheckForms(ctx, tx, policy); err != nil {
-		return err
-	}
 	e := egress.WithFilter(netpolicy.ToProto(policy), svc.Egress.CheckNames)
-	if (netpolicy.NeedsProxy(e) || netpolicy.NewForm(policy) != "") && s.HostID != "" {
+	if netpolicy.NeedsProxy(e) && s.HostID != "" {
 		h, err := sandboxdb.GetHost(ctx, tx, s.HostID)
 		if err != nil {
 			return err

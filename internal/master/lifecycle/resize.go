@@ -41,9 +41,6 @@ func (svc *Service) serveResize(r *http.Request, req client.SandboxResizeRequest
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), svc.TransitionTimeout)
 	defer cancel()
-	if ok, err := svc.DB.Finalized(ctx); !ok { // A master of an earlier release would give the sandbox's clones the old size.
-		return resp, cmp.Or(err, fault.New(fault.UpgradeNotFinalized, "resize a sandbox"))
-	}
 	s, err := svc.resize(ctx, sandbox.ID(req.SandboxID), want)
 	return svc.sandboxResponse(r, req.RequestID, s, err)
 }

@@ -77,10 +77,8 @@ func (svc *Service) want(ctx context.Context, id sandbox.ID) error {
 			return err
 		}
 		s.Want(tx.Now)
-		if _, err := sandboxdb.SetMarks(ctx, tx, s); err != nil {
-			return err
-		}
-		return sandboxdb.ExtendExpiry(ctx, tx, id, tx.Now) // A master of 0.4.0 ignores the mark, and sees only this.
+		_, err := sandboxdb.SetMarks(ctx, tx, s)
+		return err
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"sync/atomic"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -46,8 +45,6 @@ var LiveStates = []sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.R
 type DB struct {
 	*store.Store
 	Operator tenant.Operator
-
-	hostGuests atomic.Bool // the upgrade is known to be finalized
 }
 
 // UpdateWithRetry is store.Update for transactions that read, decide and write. After a version

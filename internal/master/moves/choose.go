@@ -37,9 +37,7 @@ func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c p
 	if m.Run && !m.FilesOnly {
 		r.Resources.DiskBytes += room.Need(disk, sub.InstalledBytes()) - disk
 	} else if !m.Run {
-		if mode, err := svc.PausedDisk.Get(ctx); err != nil {
-			return c, err
-		} else if mode == host.ReserveSaved { // Otherwise the host reserves the sandbox's whole disk.
+		if svc.PausedDisk == host.ReserveSaved { // Otherwise the host reserves the sandbox's whole disk.
 			r.WakeBytes = sub.Sandbox.Resources.DiskBytes
 		}
 		r.Resources = host.Resources{DiskBytes: r.Resources.DiskBytes - r.WakeBytes + sub.Sandbox.Lifecycle.SavedBytes}

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/templates"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // Service moves saved state between hosts.
@@ -23,5 +24,5 @@ type Service struct {
 	Copies     *copies.Service
 	Holders    *holders.Service
 	Integrity  *integrity.Service
-	PausedDisk *masterdb.PausedDisk
+	PausedDisk host.PausedDisk
 }

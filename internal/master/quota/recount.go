@@ -17,11 +17,11 @@ import (
 
 const (
 	recountInterval = time.Hour
+	recountLock     = "paddock_master_recount"
 	labelPage       = 1000
 )
 
-// Recounter compares the counters with the rows. Its first pass follows the finalizing of an upgrade, when no older
-// master can write any more. That pass also completes the index of labels, and makes readers trust both.
+// Recounter compares the counters with the rows.
 type Recounter struct {
 	DB       *masterdb.DB
 	Log      *slog.Logger
@@ -32,7 +32,7 @@ type Recounter struct {
 func (rc *Recounter) Run(ctx context.Context) {
 	for retry := backoff.New(rc.Interval, recountInterval); ; {
 		delay := rc.Interval
-		if _, err := rc.DB.WithLock(ctx, "paddock_master_recount", 0, rc.recountIfDue); err != nil && ctx.Err() == nil {
+		if _, err := rc.DB.WithLock(ctx, recountLock, 0, rc.recountIfDue); err != nil && ctx.Err() == nil {
 			rc.Log.WarnContext(ctx, "failed to recount; will retry", logs.Err(err))
 			delay = retry.Next()
 		} else {
@@ -44,12 +44,26 @@ func (rc *Recounter) Run(ctx context.Context) {
 	}
 }
 
+// CountFirst builds the counters and the index of labels, unless that has been done. It waits for another master
+// that is doing so.
+func (rc *Recounter) CountFirst(ctx context.Context) error {
+	for {
+		inst, err := store.Read(ctx, rc.DB, func(tx *store.Tx) (installdb.Installation, error) { return installdb.Get(ctx, tx) })
+		if err != nil || inst.CountedUS > 0 {
+			return err
+		}
+		if _, err := rc.DB.WithLock(ctx, recountLock, time.Second, rc.recountIfDue); err != nil {
+			return err
+		}
+	}
+}
+
 func (rc *Recounter) recountIfDue(ctx context.Context) error {
 	var first, due bool
 	err := rc.DB.View(ctx, func(tx *store.Tx) error {
 		inst, err := installdb.Get(ctx, tx)
 		first = inst.CountedUS == 0
-		due = inst.FinalizedStep >= installdb.StepCounters && tx.Now.Sub(time.UnixMicro(inst.CountedUS)).Abs() > recountInterval
+		due = tx.Now.Sub(time.UnixMicro(inst.CountedUS)).Abs() > recountInterval
 		return err
 	})
 	if err != nil || !due {

@@ -128,11 +128,10 @@ func (rc *Reconciler) reconcileHosts(ctx context.Context) error {
 func (rc *Reconciler) visit(ctx context.Context, f host.Record, w *watch, changed []string, full bool) (orphans []orphan, err error) {
 	// The cursor comes first, so that the next sweep covers what changes during this one.
 	resp, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.ListChanges, &hostpb.ListChangesRequest{Cursor: w.cursor})
-	old := errors.Is(err, errors.ErrUnsupported) // A cubelet of 0.4.0 reports no changes.
-	if err != nil && !old {
+	if err != nil {
 		return nil, err
 	}
-	s := scope{all: full || old, storage: full || old || resp.GetStorageDigest() != w.storage}
+	s := scope{all: full, storage: full || resp.GetStorageDigest() != w.storage}
 	changed = slices.Compact(slices.Sorted(slices.Values(slices.Concat(changed, resp.GetSandboxIds()))))
 	if !s.all {
 		s.sandboxes = changed
@@ -143,11 +142,10 @@ func (rc *Reconciler) visit(ctx context.Context, f host.Record, w *watch, change
 		return nil, nil
 	}
 	rows := 0
-	err = nil
 	if s.storage || len(s.sandboxes) > 0 {
 		orphans, rows, err = rc.compare(ctx, f, s)
 	}
-	if err != nil && s.all && !old && len(changed) > 0 { // Its whole list may be too long.
+	if err != nil && s.all && len(changed) > 0 { // Its whole list may be too long.
 		_, _, failure := rc.compare(ctx, f, scope{sandboxes: changed})
 		err = errors.Join(err, failure)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
@@ -42,9 +41,6 @@ func Finalize(ctx context.Context, db *store.Store) error {
 		if changed, err := installdb.Finalize(ctx, tx); !changed {
 			return err
 		}
-		if err := durabledb.MarkUncounted(ctx, tx); err != nil {
-			return err
-		}
 		return audit.Record(ctx, tx, audit.ActionUpgradeFinalize, "format "+strconv.Itoa(installdb.Latest))
 	})
 }
@@ -54,9 +50,6 @@ func Finalize(ctx context.Context, db *store.Store) error {
 func (v Versions) awaitOutdated(ctx context.Context) error {
 	var began time.Time
 	for {
-		if err := v.detect(ctx); err != nil {
-			return err
-		}
 		var now time.Time
 		outdated, err := store.Read(ctx, v.DB, func(tx *store.Tx) ([]process, error) {
 			now = tx.Now

@@ -2,11 +2,8 @@ package recovery
 
 import (
 	"context"
-	"fmt"
-	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
@@ -14,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
-	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -25,31 +21,16 @@ import (
 // ProcessStaleAfter is the time without a report after which a control role counts as stopped.
 const ProcessStaleAfter = 4 * roleapi.ProcessInterval
 
-// firstReporting is the first release whose control roles report their version.
-const firstReporting = "0.4.0"
-
 // Versions knows which version each running role and host has.
 type Versions struct {
-	DB            *masterdb.DB
-	Uptime        deletion.Uptime
-	SweepInterval time.Duration
+	DB     *masterdb.DB
+	Uptime deletion.Uptime
 }
 
 // process is a running control role or host.
 type process struct {
 	client.RoleProcess
 	heardAt time.Time
-}
-
-// SweepSteps returns the step that looks for masters and cloud roles of 0.3.0, which do not report. It notices
-// one that OldRoles has missed, for example because it was cut off from the database during that check.
-func (v Versions) SweepSteps() []sweep.Step { return []sweep.Step{{Run: v.detect}} }
-
-func (v Versions) detect(ctx context.Context) error {
-	if finalized, err := v.DB.Finalized(ctx); finalized || err != nil {
-		return err
-	}
-	return v.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return installdb.DetectUnreported(ctx, tx) })
 }
 
 // running returns the control roles and the hosts that have reported lately.
@@ -62,33 +43,13 @@ func (v Versions) running(ctx context.Context, tx *store.Tx) (list []process, _ 
 	if err != nil {
 		return nil, err
 	}
-	// A cubelet that is refused as too old has a row among the roles. That row stands for its host,
-	// unless the host has been heard from since, which means that it was upgraded.
-	refused := map[string]process{}
-	newest := firstReporting
 	for _, p := range roles {
-		staleAfter := ProcessStaleAfter
-		if p.ID == installdb.Unreported {
-			staleAfter = 4 * v.SweepInterval
-		}
-		if tx.Now.Sub(p.HeardAt) > staleAfter {
+		if tx.Now.Sub(p.HeardAt) > ProcessStaleAfter {
 			continue
 		}
-		role := process{client.RoleProcess{Role: p.Role, Name: p.Machine, Version: p.Version}, p.HeardAt}
-		if p.Role == "cubelet" {
-			refused[p.Machine] = role
-			continue
-		}
-		list = append(list, role)
-		if IsEarlier(newest, p.Version) {
-			newest = p.Version
-		}
+		list = append(list, process{client.RoleProcess{Role: p.Role, Name: p.Machine, Version: p.Version}, p.HeardAt})
 	}
 	for _, h := range hosts {
-		if refused[string(h.ID)].heardAt.After(h.HeartbeatAt) {
-			continue
-		}
-		delete(refused, string(h.ID))
 		// A master that has just started cannot tell a host's silence from its own absence.
 		if tx.Now.Sub(h.HeartbeatAt) <= v.Uptime.HostStaleAfter || time.Since(v.Uptime.Started) <= v.Uptime.HostStaleAfter {
 			list = append(list, process{
@@ -96,39 +57,46 @@ func (v Versions) running(ctx context.Context, tx *store.Tx) (list []process, _ 
 			})
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(refused)) {
-		list = append(list, refused[name])
-	}
 	for i := range list {
-		list[i].Outdated = IsEarlier(list[i].Version, newest)
+		list[i].Outdated = slices.ContainsFunc(list, func(p process) bool {
+			return p.Role != "cubelet" && roleapi.IsEarlier(list[i].Version, p.Version)
+		})
 	}
 	return list, nil
 }
 
-// IsEarlier reports whether version a belongs to an earlier release than b. Builds between releases count
-// as the release that they lead to. A version of another form is neither earlier nor later.
-func IsEarlier(a, b string) bool {
-	x, y := releaseOf(a), releaseOf(b)
-	return x != nil && y != nil && slices.Compare(x, y) < 0
-}
+// stepProcesses is the migration that added the table of running processes.
+const stepProcesses = 33
 
-func releaseOf(version string) []int {
-	n := make([]int, 3)
-	if _, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.%d", &n[0], &n[1], &n[2]); err != nil {
+// CheckRunningRoles refuses to migrate a database that a role of too early a release still uses. It is meant for
+// store.Options.BeforeMigrations, so that release keeps working and can still restart.
+func CheckRunningRoles(ctx context.Context, db *store.Store, appliedSteps int) error {
+	if appliedSteps < stepProcesses || appliedSteps == store.LatestStep() {
 		return nil
 	}
-	return n
+	return db.View(ctx, func(tx *store.Tx) error {
+		roles, err := installdb.Processes(ctx, tx)
+		for _, p := range roles {
+			if err == nil && tx.Now.Sub(p.HeardAt) <= ProcessStaleAfter {
+				err = roleapi.CheckPeer(nil, "the "+p.Role+" on "+p.Machine, p.Version)
+			}
+		}
+		return err
+	})
 }
 
 var wordPattern = lazyregexp.New(`^[a-z0-9-]{1,64}$`)
 
 func (svc *Service) serveProcess(r *http.Request, req roleapi.ProcessReport) (client.Envelope, error) {
+	if err := roleapi.CheckPeer(r.Header, "the "+httpapi.Clip(req.Role+" on "+req.Machine), httpapi.Clip(req.Version)); err != nil {
+		return client.Envelope{}, err
+	}
 	return httpapi.OK(r, ""), RecordProcess(r.Context(), svc.DB.Store, req)
 }
 
 // RecordProcess stores the report of a control role.
 func RecordProcess(ctx context.Context, db *store.Store, r roleapi.ProcessReport) error {
-	if !wordPattern.MatchString(r.ID) || r.ID == installdb.Unreported || !wordPattern.MatchString(r.Role) {
+	if !wordPattern.MatchString(r.ID) || !wordPattern.MatchString(r.Role) {
 		return fault.New(fault.InvalidInput, "id and role: each must be 1-64 lowercase letters, digits or '-'")
 	}
 	if r.Version == "" || max(len(r.Version), len(r.Machine)) > 255 {

@@ -28,9 +28,6 @@ func (svc *Service) serveRotate(r *http.Request, req client.EncryptionKeyRotateR
 func (svc *Service) rotate(ctx context.Context, force bool) error {
 	svc.rotating.Lock()
 	defer svc.rotating.Unlock()
-	if ok, err := svc.db.Finalized(ctx); !ok {
-		return cmp.Or(err, fault.New(fault.UpgradeNotFinalized, "rotate the encryption key"))
-	}
 	s, err := svc.stage(ctx)
 	next := s.Configured
 	switch {

@@ -17,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // maxNamed is the length in bytes of a list of IDs in an error.
@@ -26,13 +25,6 @@ const maxNamed = 500
 // serveRetire records a retirement and tells the hosts. Repeating it tells them again.
 func (svc *Service) serveRetire(r *http.Request, req client.RuntimeRetireRequest) (resp client.RuntimeRetireResponse, _ error) {
 	ctx, version := r.Context(), r.PathValue("version")
-	installation, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (installdb.Installation, error) { return installdb.Get(ctx, tx) })
-	if err != nil {
-		return resp, err
-	}
-	if installation.FinalizedStep < installdb.StepRevocation {
-		return resp, fault.New(fault.UpgradeNotFinalized, "retire a runtime for the whole installation")
-	}
 	s, err := svc.survey(ctx)
 	if err != nil {
 		return resp, err

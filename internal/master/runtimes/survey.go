@@ -3,7 +3,6 @@ package runtimes
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -165,9 +164,7 @@ func (svc *Service) callHosts(ctx context.Context, s *survey, call hostCall) (fa
 			if err == nil {
 				err = hostconn.Error(ctx, call(ctx, h.ID, cubelet), h.ID)
 			}
-			if errors.Is(err, errors.ErrUnsupported) {
-				reasons[i] = "its cubelet is too old; upgrade it, or run `paddock runtime list` and `paddock runtime retire` on it"
-			} else if err != nil {
+			if err != nil {
 				reasons[i] = httpapi.Clip(err.Error())
 			}
 			return nil

@@ -11,7 +11,9 @@ func NormalizeDistribution(r *client.FromImageRequest) error {
 	switch r.Distribution {
 	case client.DistributionEager:
 		r.Distribution = ""
-	case "", client.DistributionOnDemand, client.DistributionAuto:
+	case client.DistributionAuto:
+		r.Distribution = client.DistributionOnDemand
+	case "", client.DistributionOnDemand:
 	default:
 		return fault.New(fault.InvalidInput, "distribution %.64q: must be eager, on_demand or auto", r.Distribution)
 	}

@@ -74,7 +74,7 @@ func selects(req client.FromImageRequest, f host.Record) bool {
 // or instance type and can run it, and those that already have a replica.
 func (dist *Distributor) eligibleHosts(all []host.Record, req client.FromImageRequest, now time.Time, hasReplica func(host.ID) bool) (list []host.Record) {
 	for _, f := range all {
-		if (selects(req, f) && canRun(req, f) && supports(req, f) || hasReplica(f.ID)) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
+		if (selects(req, f) && canRun(req, f) || hasReplica(f.ID)) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
 			list = append(list, f)
 		}
 	}
@@ -151,10 +151,7 @@ func (dist *Distributor) targetHosts(all []host.Record, req client.FromImageRequ
 		if wanted && !f.Offers(req.Driver) && len(req.DistributionScope) > 0 {
 			return nil, fault.New(fault.DriverMissing, "host %s in distribution_scope does not offer driver %s", f.ID, req.Driver)
 		}
-		if wanted && !supports(req, f) && len(req.DistributionScope) > 0 {
-			return nil, fault.New(fault.Unsupported, "host %s in distribution_scope cannot cache on-demand templates: upgrade its cubelet", f.ID)
-		}
-		if wanted && canRun(req, f) && supports(req, f) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
+		if wanted && canRun(req, f) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
 			list = append(list, f)
 		}
 	}

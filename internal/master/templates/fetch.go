@@ -44,7 +44,7 @@ type fetch struct {
 }
 
 func mayFetch(req client.FromImageRequest, f host.Record) bool {
-	return spec.OnDemand(req) && supports(req, f) && selects(req, f)
+	return spec.OnDemand(req) && selects(req, f)
 }
 
 // Fetch returns when a host has the artifact of the template that req describes. Concurrent calls share

@@ -80,10 +80,7 @@ func (svc *Service) createTemplate(ctx context.Context, req client.TemplateCreat
 		err = normalizeSpec(&k.FromImageRequest)
 	}
 	if err == nil {
-		err = svc.checkMaximum(ctx, k.Overrides)
-	}
-	if err == nil {
-		err = svc.resolveDistribution(ctx, &k.FromImageRequest)
+		err = checkMaximum(k.Overrides)
 	}
 	if err != nil {
 		return template.Job{}, err

@@ -140,13 +140,10 @@ func checkImage(r *client.FromImageRequest) error {
 	return nil
 }
 
-// checkMaximum rejects a maximum size that an earlier master would ignore, or that an inherited size exceeds.
-func (svc *Service) checkMaximum(ctx context.Context, o *client.ContainerOverride) error {
+// checkMaximum rejects a maximum size that an inherited size exceeds.
+func checkMaximum(o *client.ContainerOverride) error {
 	if o == nil || o.MaxResources == nil {
 		return nil
-	}
-	if ok, err := svc.DB.Finalized(ctx); !ok {
-		return cmp.Or(err, fault.New(fault.UpgradeNotFinalized, "give a template a maximum size"))
 	}
 	_, err := spec.Resources(o, nil, 0)
 	return err
@@ -173,7 +170,7 @@ func checkPorts(r *client.FromImageRequest) error {
 // submit stores a job and its dispatch message in one transaction. The template will belong to
 // owner. A repeated request returns the original job; credentials are not compared.
 func (svc *Service) submit(ctx context.Context, owner string, req client.FromImageRequest) (template.Job, error) {
-	if err := cmp.Or(svc.checkMaximum(ctx, req.Overrides), svc.resolveDistribution(ctx, &req)); err != nil {
+	if err := checkMaximum(req.Overrides); err != nil {
 		return template.Job{}, err
 	}
 	creds := credentials{username: req.RegistryUsername, password: req.RegistryPassword, envd: req.Envd, secrets: req.BuildSecrets}

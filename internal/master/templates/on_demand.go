@@ -26,23 +26,6 @@ const (
 	reportLag = 5 * time.Second
 )
 
-// resolveDistribution replaces auto with the installation's default.
-func (svc *Service) resolveDistribution(ctx context.Context, r *client.FromImageRequest) error {
-	if r.Distribution != client.DistributionAuto {
-		return nil
-	}
-	upgraded, err := svc.DB.UpgradedFrom(ctx, store.Format2)
-	if r.Distribution = client.DistributionOnDemand; upgraded {
-		r.Distribution = ""
-	}
-	return err
-}
-
-// supports reports whether a host's cubelet knows a template's distribution.
-func supports(req client.FromImageRequest, f host.Record) bool {
-	return f.TemplateCache || !spec.OnDemand(req)
-}
-
 // fetchOptionsOf returns how hosts fetch the artifact of a job.
 func (dist *Distributor) fetchOptionsOf(j template.Job) fetchOptions {
 	k, _ := spec.DecodeTemplate(j.Request) // the selection of its hosts has decoded it
@@ -96,7 +79,7 @@ func (dist *Distributor) distributeWithFallback(ctx context.Context, r *distribu
 
 // evicted reports whether a host's heartbeat shows that it no longer has a placement's artifact.
 func evicted(f host.Record, p template.Placement) bool {
-	return f.TemplateCache && f.Ready && f.HeartbeatAt.Sub(p.CreatedAt) > reportLag && !slices.Contains(f.Artifacts, string(p.ArtifactID))
+	return f.Ready && f.HeartbeatAt.Sub(p.CreatedAt) > reportLag && !slices.Contains(f.Artifacts, string(p.ArtifactID))
 }
 
 // replicasOf returns a template's replicas. An on-demand template has no rows for them: its replicas

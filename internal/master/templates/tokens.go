@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -40,18 +39,14 @@ func (dist *Distributor) ticketKey(a template.Artifact, purpose string, holder .
 // issueTokens returns tokens for a host that last for timeout, by the database's clock, which is common to all roles.
 func (dist *Distributor) issueTokens(ctx context.Context, tx *store.Tx, a template.Artifact, to host.ID, timeout time.Duration) (fetchTokens, error) {
 	identity, errIdentity := sandboxdb.GetIdentity(ctx, tx, to)
-	installation, errInstallation := installdb.Get(ctx, tx)
 	download, errDownload := dist.ticketKey(a, auth.ForHostDownload, string(to), identity.JoinedKey)
-	if installation.FinalizedStep < installdb.StepRevocation { // A template center of 0.5.0 may get the request.
-		download, errDownload = dist.ticketKey(a, auth.ForDownload)
-	}
 	packLinks, errPackLinks := dist.ticketKey(a, auth.ForPackLinks, string(to), identity.JoinedKey)
 	// Hosts do not know the shared secret. They get a per-artifact key, which only grants access to
 	// that artifact on hosts that trust the key.
 	peers, errPeers := dist.ticketKey(a, auth.ForPeers)
 	until := tx.Now.Add(timeout + tokenMargin)
 	return fetchTokens{download: download.Ticket(until), packLinks: packLinks.Ticket(until), peers: peers.Ticket(until), peerKey: peers.Reveal()},
-		cmp.Or(errIdentity, errInstallation, errDownload, errPackLinks, errPeers)
+		cmp.Or(errIdentity, errDownload, errPackLinks, errPeers)
 }
 
 // withTokens calls call with new tokens for a host, and again if they expire. The host resumes its download.

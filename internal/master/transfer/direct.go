@@ -55,7 +55,7 @@ func (d *direct) allowed() bool {
 		return false
 	}
 	d.links.relayUntil.Delete(d.host.ID)
-	return d.s3() != nil && d.cfg.Store.S3.Presign && usesAreas(d.host)
+	return d.s3() != nil && d.cfg.Store.S3.Presign
 }
 
 // mayPut reports whether hosts may upload through links. That also requires a store that refuses other content than was

@@ -42,16 +42,6 @@ var namespace = blob.Namespace{
 	},
 }
 
-// Format is a format of copies. All can be read.
-type Format int
-
-// The formats.
-const (
-	Loose  Format = iota // an object for each chunk; version 0.3.0 reads no other
-	Packed               // version 0.4.0
-	Areas                // live pages, in packs with keys of their own, under names that are keyed for each family
-)
-
 // Config contains the dependencies of a Service.
 type Config struct {
 	Store config.ArtifactStore
@@ -59,9 +49,7 @@ type Config struct {
 	// Keys returns secrets that are independent for each purpose and tenant: the current one first, and the
 	// original one last.
 	Keys func(ctx context.Context, purpose, tenant string) ([]config.Secret, error)
-	// Format returns the newest format that copies may have.
-	Format func(ctx context.Context) (Format, error)
-	Log    *slog.Logger
+	Log  *slog.Logger
 	// CheckIdentity, if set, may reject the store before each operation.
 	CheckIdentity func(ctx context.Context, identity string) error
 }
@@ -161,11 +149,7 @@ func (s *Service) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	format, err := s.cfg.Format(ctx)
-	if err != nil {
-		return err
-	}
-	return store.RemoveSealed(ctx, name, format == Loose)
+	return store.RemoveSealed(ctx, name, false)
 }
 
 // List calls each for every copy.
@@ -207,11 +191,7 @@ func (s *Service) Collect(ctx context.Context) (chunks.Collected, error) {
 	if err != nil {
 		return chunks.Collected{}, err
 	}
-	format, err := s.cfg.Format(ctx)
-	if err != nil {
-		return chunks.Collected{}, err
-	}
-	removed, err := store.CollectSealed(ctx, format == Loose)
+	removed, err := store.CollectSealed(ctx, false)
 	if errors.Is(err, fault.DurableCopyDamaged) {
 		err = fmt.Errorf("%w; some space is not freed until you restore or remove that object", err)
 	}

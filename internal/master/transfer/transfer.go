@@ -32,7 +32,6 @@ type Upload struct {
 	Generation int64    // the generation that a sandbox must have on the host
 	MinVersion int64    // the least version that a volume must have there
 	Volumes    []string // the IDs of a sandbox's
-	Flat       bool     // some hosts cannot install areas
 	Verify     bool     // an earlier copy was damaged: read the chunks that exist
 }
 
@@ -43,12 +42,7 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 	if err != nil {
 		return c, err
 	}
-	format, err := s.cfg.Format(ctx)
-	if err != nil {
-		return c, err
-	}
-	modern := format == Areas && usesAreas(from)
-	export, err := s.export(ctx, u, modern)
+	export, err := s.export(ctx, u)
 	if err != nil {
 		return c, err
 	}
@@ -63,10 +57,10 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 			return fault.New(fault.StateConflict, "host %s sent other state than %s %s", from.ID, u.Kind, u.ID)
 		}
 		source := chunks.Source{Fetch: link.Fetch, Repair: u.Verify}
-		if modern && direct.mayPut(ctx) {
+		if direct.mayPut(ctx) {
 			source.Put = direct.putter(link)
 		}
-		if c, err = v.write(ctx, u, format, state, source); err == nil {
+		if c, err = v.write(ctx, u, state, source); err == nil {
 			direct.succeeded(ctx)
 			link.Done(nil)
 			_, _ = link.Next() // This waits for the end of the call, so that the host has released the state.
@@ -76,24 +70,18 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 	return c, err
 }
 
-func usesAreas(h host.Record) bool { return h.Restore != nil && h.Restore.Areas }
-
-// export gives a host the naming keys for an upload: those of its families, or else the tenant's.
-func (s *Service) export(ctx context.Context, u Upload, byFamily bool) (*hostpb.StateExport, error) {
+// export gives a host the naming keys of an upload's families.
+func (s *Service) export(ctx context.Context, u Upload) (*hostpb.StateExport, error) {
 	names, err := s.naming(ctx, u.Tenant)
 	if err != nil {
 		return nil, err
 	}
 	export := &hostpb.StateExport{
-		Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: names.tenant.Reveal(),
+		Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion,
+		Areas: true, NamingKey: names.of(cmp.Or(u.Family, u.ID)), VolumeNamingKeys: map[string]string{},
 	}
-	if byFamily {
-		export.Areas = !u.Flat
-		export.NamingKey = names.of(cmp.Or(u.Family, u.ID))
-		export.VolumeNamingKeys = map[string]string{}
-		for _, id := range u.Volumes {
-			export.VolumeNamingKeys[id] = names.of(id)
-		}
+	for _, id := range u.Volumes {
+		export.VolumeNamingKeys[id] = names.of(id)
 	}
 	return export, nil
 }
@@ -111,15 +99,7 @@ type Install struct {
 }
 
 // Install puts a copy on a host, which must have its artifact. A sandbox is then paused there. It is idempotent.
-func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth *hostpb.HostTruth, err error) {
-	err = s.cfg.Hosts.RetryAfterEvictions(ctx, to.ID, "", func() (err error) {
-		truth, err = s.installOnce(ctx, to, i)
-		return err
-	})
-	return truth, err
-}
-
-func (s *Service) installOnce(ctx context.Context, to host.Record, i Install) (truth *hostpb.HostTruth, _ error) {
+func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth *hostpb.HostTruth, _ error) {
 	v, err := s.vault(ctx, i.Tenant)
 	if err != nil {
 		return nil, err
@@ -132,10 +112,6 @@ func (s *Service) installOnce(ctx context.Context, to host.Record, i Install) (t
 		state, f, err := v.read(ctx, i.Name)
 		if err != nil {
 			return err
-		}
-		// An older host would take the pages for a flat image.
-		if why := to.Restore.Lacks(host.Needs{Areas: state.Needs().Areas}); why != "" {
-			return errTooOld(to, why)
 		}
 		if state.Needs().Areas && i.Family != "" {
 			names, err := s.naming(ctx, i.Tenant)
@@ -178,13 +154,9 @@ func (s *Service) Drop(ctx context.Context, on host.Record, id string, generatio
 
 func checkHost(h host.Record) error {
 	if why := h.Restore.Lacks(host.Needs{}); why != "" {
-		return errTooOld(h, why)
+		return fault.New(fault.Unsupported, "host %s: %s", h.ID, why)
 	}
 	return nil
-}
-
-func errTooOld(h host.Record, why string) error {
-	return &fault.Error{Code: fault.Unsupported, Message: "host " + string(h.ID) + ": " + why, Remedy: "upgrade the host"}
 }
 
 // withLink waits for one of the slots, and runs a transfer.

@@ -74,11 +74,11 @@ func (v vault) read(ctx context.Context, name string) (statelink.State, chunks.S
 	return state, f, err
 }
 
-// write stores state and its volumes, in packs or as loose chunks. After an error, it tries to leave no manifest.
-func (v vault) write(ctx context.Context, u Upload, format Format, state statelink.State, from chunks.Source) (c Copy, err error) {
+// write stores state and its volumes. After an error, it tries to leave no manifest.
+func (v vault) write(ctx context.Context, u Upload, state statelink.State, from chunks.Source) (c Copy, err error) {
 	c = describe(u.Name, state)
 	copies := append([]Copy{c}, c.Volumes...)
-	loose, files := make([]chunks.Sealed, len(copies)), make([]chunks.Packed, len(copies))
+	files := make([]chunks.Packed, len(copies))
 	for i, p := range append([]part{{State: state}}, volumesOf(state)...) {
 		metadata, err := proto.Marshal(p.SavedState)
 		if err != nil {
@@ -88,24 +88,18 @@ func (v vault) write(ctx context.Context, u Upload, format Format, state stateli
 		if i == 0 {
 			family = cmp.Or(u.Family, family)
 		}
-		loose[i] = chunks.Sealed{Name: copies[i].Name, Metadata: metadata, Index: p.Index}
 		files[i] = chunks.Packed{
-			Sealed: loose[i], Family: u.Tenant + "/" + family,
-			Lineage: string(copies[i].Kind) + "/" + p.GetId(), At: p.at, KeyPerPack: format == Areas,
+			Sealed: chunks.Sealed{Name: copies[i].Name, Metadata: metadata, Index: p.Index}, Family: u.Tenant + "/" + family,
+			Lineage: string(copies[i].Kind) + "/" + p.GetId(), At: p.at, KeyPerPack: true,
 		}
 	}
-	if format != Loose {
-		c.SentBytes, err = v.PutPacked(ctx, v.keys, files[0], files[1:], from)
-	} else {
-		c.SentBytes, err = v.PutSealed(ctx, v.keys, loose[0], loose[1:], from)
-	}
-	if err == nil {
+	if c.SentBytes, err = v.PutPacked(ctx, v.keys, files[0], files[1:], from); err == nil {
 		return c, nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	for _, f := range files {
-		_ = v.RemoveSealed(ctx, f.Name, format == Loose) // Otherwise List shows it.
+		_ = v.RemoveSealed(ctx, f.Name, false) // Otherwise List shows it.
 	}
 	return Copy{}, err
 }

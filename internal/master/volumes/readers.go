@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 )
@@ -28,10 +26,6 @@ type Version struct {
 func Resolve(ctx context.Context, tx *store.Tx, tenant string, m client.NamedVolumeMount) (Version, error) {
 	if err := sandbox.CheckVolumeName(m.Name); err != nil {
 		return Version{}, err
-	}
-	// A master of 0.3.0 would collect versions that have readers, and move readers without them.
-	if finalized, err := installdb.Finalized(ctx, tx, installdb.Format4); !finalized {
-		return Version{}, cmp.Or(err, fault.New(fault.UpgradeNotFinalized, "mount volume %s read-only", m.Name))
 	}
 	v, c, err := mountable(ctx, tx, tenant, m.Name)
 	held := errors.Is(err, fault.VolumeInUse)

@@ -173,10 +173,6 @@ func auditChange(ctx context.Context, tx *store.Tx, action string, h eventdb.Web
 
 func (svc *Service) serveCreate(r *http.Request, s client.WebhookSettings) (resp client.WebhookResponse, err error) {
 	ctx, generated := r.Context(), ""
-	// The previous release writes no events, and would leave a deleted tenant's webhooks behind.
-	if ok, err := svc.db.Finalized(ctx); !ok {
-		return resp, cmp.Or(err, fault.New(fault.UpgradeNotFinalized, "add a webhook"))
-	}
 	if s.URL, s.Enabled = cmp.Or(s.URL, new("")), cmp.Or(s.Enabled, new(true)); s.Secret == nil {
 		generated = newSecret()
 		s.Secret = &generated

@@ -32,7 +32,7 @@ type Packed struct {
 	Family  string // only files of one family share packs
 	Lineage string // is equal for successive versions of the same data
 	At      int    // of a part: where its index begins in that of the whole
-	// KeyPerPack gives each new pack of the file and its parts a key of its own, which version 0.4.0 cannot derive.
+	// KeyPerPack gives each new pack of the file and its parts a key of its own.
 	KeyPerPack bool
 
 	// sketch is set for a plain file. It takes the place of Lineage, and selects the files to build on.
@@ -53,7 +53,8 @@ type packWriter struct {
 	unsure       atomic.Bool // the source did not store a pack that it was offered
 }
 
-// PutPacked is like PutSealed, but stores the chunks in packs. Those of a part go to the part's family,
+// PutPacked stores f durably in packs, and returns the size of the chunks that it added. It also stores parts,
+// which are files that use only chunks of f. The chunks of a part go to the part's family,
 // which must differ from all others. After an error, the caller removes f and the parts with RemoveSealed.
 func (s *Store) PutPacked(ctx context.Context, keys Keys, f Packed, parts []Packed, from Source) (int64, error) {
 	d := draft{Direct: from.Put != nil}

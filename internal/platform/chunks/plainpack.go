@@ -92,7 +92,7 @@ func sketchOf(x Index) sketch.Sketch {
 	}, sketchBins)
 }
 
-// PutInPacks is like PutPlanned, but stores the chunks in packs, which version 0.4.0 cannot read. A file that
+// PutInPacks is like PutPlanned, but stores the chunks in packs. A file that
 // exists with loose chunks keeps them. Use RemovePlain and CollectSealed for a store with such files.
 func (s *Store) PutInPacks(ctx context.Context, name string, r io.ReaderAt, p Plan) error {
 	keys, err := plainKeys()

@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -58,14 +57,6 @@ type Sealed struct {
 	Index    Index
 
 	families []string // that have its packs; none if its chunks are loose
-}
-
-func (f Sealed) encodeLoose(keys Keys, distinct [][]int32) []byte {
-	names := make([]byte, 0, len(distinct)*len(Name{}))
-	for _, at := range distinct {
-		names = append(names, f.Index[at[0]].Name[:]...)
-	}
-	return f.encode(keys, sealedMagic, names)
 }
 
 func (f Sealed) encodePacked(keys Keys, families ...string) []byte {
@@ -131,45 +122,6 @@ func (s *Store) fetchSealed(key *secrets.Key, f Sealed, position int, from Sourc
 	buf, release := borrow(len(packed))
 	defer release()
 	return use(key.SealBytes(buf[:0], packed, r.Name[:]))
-}
-
-// PutSealed stores f durably as loose chunks, and returns the size of those that it added. It also stores
-// parts, which are files that use only chunks of f. After an error, any of the manifests may exist.
-func (s *Store) PutSealed(ctx context.Context, keys Keys, f Sealed, parts []Sealed, from Source) (int64, error) {
-	var added atomic.Int64
-	distinct, limiter := f.Index.Distinct(), NewLimiter()
-	putChunk := func(i int) error {
-		r := f.Index[distinct[i][0]]
-		has, err := s.blobs.Has(ctx, sum(r.Name).key())
-		if has && !from.Repair || err != nil {
-			return err
-		}
-		defer limiter.Enter()()
-		if has {
-			if err := s.readLoose(ctx, keys, r, discard); !errors.Is(err, s.faults.Corrupt) {
-				return err
-			}
-		}
-		return s.fetchSealed(keys[0], f, int(distinct[i][0]), from, func(sealed []byte) error {
-			added.Add(int64(len(sealed)))
-			return bounded(ctx, func(ctx context.Context) error { return s.blobs.Set(ctx, sum(r.Name).key(), sealed) })
-		})
-	}
-	err := s.publish(ctx, f.Name, f.encodeLoose(keys, distinct), func() error {
-		if err := each(ctx, len(distinct), putChunk); err != nil {
-			return err
-		}
-		if err := s.blobs.Sync(keyOfEachDir(f.Index)...); err != nil {
-			return err
-		}
-		for _, part := range parts { // synced with the manifest of f, in the same directory
-			if err := s.blobs.Set(ctx, part.Name+ManifestSuffix, part.encodeLoose(keys, part.Index.Distinct())); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	return added.Load(), err
 }
 
 func bounded(ctx context.Context, request func(context.Context) error) error {

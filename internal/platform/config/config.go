@@ -75,7 +75,7 @@ type Auth struct {
 	CallbackToken Secret `yaml:"callback_token" env:"CUBE_TEMPLATE_CALLBACK_TOKEN" doc:"secret shared by the master and the template center"`
 	HostToken     Secret `yaml:"host_token" env:"PADDOCK_HOST_TOKEN" doc:"secret shared by the master and the cubelets"`
 	InsecureOpen  bool   `yaml:"insecure_open" env:"PADDOCK_INSECURE_OPEN" doc:"accept requests without a key or token; for development only"`
-	OpenGuests    string `yaml:"open_guests" env:"PADDOCK_OPEN_GUESTS" doc:"true: a sandbox's guest API needs no token unless it was created with secure: true, so the sandbox id alone gives root access; false: it needs a token unless it was created with secure: false; auto: true only on a database upgraded from format 1"`
+	OpenGuests    string `yaml:"open_guests" env:"PADDOCK_OPEN_GUESTS" doc:"true: a sandbox's guest API needs no token unless it was created with secure: true, so the sandbox id alone gives root access; false: it needs a token unless it was created with secure: false; auto is false"`
 
 	AlternateCallbackToken Secret `yaml:"alternate_callback_token" env:"PADDOCK_ALTERNATE_CALLBACK_TOKEN" doc:"accepted like callback_token but never sent; set it only during a rotation"`
 	AlternateHostToken     Secret `yaml:"alternate_host_token" env:"PADDOCK_ALTERNATE_HOST_TOKEN" doc:"accepted like host_token but never sent; set it only during a rotation"`
@@ -121,9 +121,9 @@ type Master struct {
 	DistributeTimeout  time.Duration `yaml:"distribute_timeout" env:"PADDOCK_DISTRIBUTE_TIMEOUT" doc:"timeout for distributing one artifact to one host"`
 	DistributeWorkers  int           `yaml:"distribute_workers" env:"PADDOCK_DISTRIBUTE_WORKERS" doc:"number of hosts that receive an artifact concurrently"`
 	FetchTimeout       time.Duration `yaml:"fetch_timeout" env:"PADDOCK_FETCH_TIMEOUT" doc:"how long a create waits for its host to fetch an on-demand template, in addition to create_timeout"`
-	E2BWait            string        `yaml:"e2b_wait" env:"PADDOCK_E2B_WAIT" doc:"whether a create through the E2B API waits up to 40 s for capacity or quota: on, off, or auto, which is on unless the database is from 0.3.0 or earlier"`
-	DurableState       string        `yaml:"durable_state" env:"PADDOCK_DURABLE_STATE" doc:"whether paused sandboxes, snapshots, autosaves and free volumes are copied to the object store in the background: on, off, or auto, which is on with two or more hosts unless the database is from 0.2.0 or earlier"`
-	PausedDisk         string        `yaml:"paused_disk" env:"PADDOCK_PAUSED_DISK" doc:"what a paused sandbox reserves on its host: saved, which is its saved state and lets a full host evict it to the object store; full, which is its whole disk; or auto, which is saved unless the database is from 0.4.0 or earlier"`
+	E2BWait            string        `yaml:"e2b_wait" env:"PADDOCK_E2B_WAIT" doc:"whether a create through the E2B API waits up to 40 s for capacity or quota: on, off, or auto, which is on"`
+	DurableState       string        `yaml:"durable_state" env:"PADDOCK_DURABLE_STATE" doc:"whether paused sandboxes, snapshots, autosaves and free volumes are copied to the object store in the background: on, off, or auto, which is on with two or more hosts"`
+	PausedDisk         string        `yaml:"paused_disk" env:"PADDOCK_PAUSED_DISK" doc:"what a paused sandbox reserves on its host: saved, which is its saved state and lets a full host evict it to the object store; full, which is its whole disk; or auto, which is saved"`
 	DurableTimeout     time.Duration `yaml:"durable_timeout" env:"PADDOCK_DURABLE_TIMEOUT" doc:"time limit of one upload of saved state, or of its move to another host"`
 	DurableRetention   time.Duration `yaml:"durable_retention" env:"PADDOCK_DURABLE_RETENTION" doc:"how long a durable copy is kept after a newer one has replaced it, so that a backup of the database can still use it"`
 	SweepInterval      time.Duration `yaml:"sweep_interval" env:"PADDOCK_SWEEP_INTERVAL" doc:"interval between sweeps for stuck jobs and sandboxes"`
@@ -131,7 +131,7 @@ type Master struct {
 	BuiltStaleAfter    time.Duration `yaml:"built_stale_after" env:"CUBE_MASTER_BUILT_STALE_AFTER" doc:"time after which a built job whose distribution has stalled is resumed"`
 	ArtifactGCAfter    time.Duration `yaml:"artifact_gc_after" env:"PADDOCK_ARTIFACT_GC_AFTER" doc:"time after which an unreferenced artifact is garbage collected from the hosts and the store"`
 	SchedulerConfig    string        `yaml:"scheduler_config" env:"PADDOCK_SCHEDULER_CONFIG" doc:"path of the scheduler's rules file (see guides/scheduling.md), which is reloaded when it changes; empty: the default rules"`
-	DomainFilter       string        `yaml:"domain_filter" env:"PADDOCK_DOMAIN_FILTER" doc:"how new network policies enforce domains: names (by Host and SNI, on ports 80 and 443), addresses (resolved addresses, on all ports), or auto: addresses if the database was upgraded from 0.2.0 or earlier, otherwise names"`
+	DomainFilter       string        `yaml:"domain_filter" env:"PADDOCK_DOMAIN_FILTER" doc:"how new network policies enforce domains: names (by Host and SNI, on ports 80 and 443), addresses (resolved addresses, on all ports), or auto, which is names"`
 	AuditRetention     time.Duration `yaml:"audit_kept" env:"PADDOCK_AUDIT_KEPT" preferred:"audit_retention,PADDOCK_AUDIT_RETENTION" doc:"retention period of audit log entries"`
 
 	SupersededRetention time.Duration `yaml:"superseded_retention" env:"PADDOCK_SUPERSEDED_RETENTION" doc:"time after which a template that lost its last alias or tag to another template is deleted, unless it is shared or in use; 0: never"`

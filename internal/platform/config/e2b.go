@@ -10,7 +10,7 @@ type E2B struct {
 	OnProxy        bool   `yaml:"on_proxy" env:"PADDOCK_E2B_ON_PROXY" doc:"whether the proxy serves the E2B API at api.DOMAIN, which clients need if they set only E2B_DOMAIN"`
 	InternetAccess bool   `yaml:"internet_access" env:"PADDOCK_E2B_INTERNET_ACCESS" doc:"whether a sandbox created through the E2B API reaches the internet when neither the request nor the template decides"`
 	BuildDiskMiB   int    `yaml:"build_disk_mib" env:"PADDOCK_E2B_BUILD_DISK_MIB" doc:"writable layer of a template that is built from an image through the E2B API without minFreeDiskMb, in MiB; a host reserves it for each sandbox"`
-	Distribution   string `yaml:"distribution" env:"PADDOCK_E2B_DISTRIBUTION" doc:"distribution of the templates that are built through the E2B API: eager, on_demand, or auto, which is eager only on a database upgraded from version 0.2.0 or earlier"`
+	Distribution   string `yaml:"distribution" env:"PADDOCK_E2B_DISTRIBUTION" doc:"distribution of the templates that are built through the E2B API: eager, on_demand, or auto, which is on_demand"`
 	VolumeSizeMiB  int    `yaml:"volume_size_mib" env:"PADDOCK_E2B_VOLUME_SIZE_MIB" doc:"size of a volume created through the E2B API, in MiB"`
 	VolumeTemplate string `yaml:"volume_template" env:"PADDOCK_E2B_VOLUME_TEMPLATE" doc:"template of the temporary sandbox through which the E2B API reads and writes a volume that no sandbox holds; it needs sh, find, stat and realpath"`
 }

@@ -13,8 +13,7 @@ import (
 // A large flat memory image loads after the resume has returned and removed it.
 func TestLargeMemorySurvivesABackgroundRestore(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t).open().withImage()
-	f.cube.SetFinalized(false)
+	f := newFixture(t).withFlatImages().open().withImage()
 	id := f.create(counterRequest()).GetSandboxId()
 	data := make([]byte, 36<<20)
 	_, _ = rand.Read(data) // it never fails

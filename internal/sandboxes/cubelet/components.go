@@ -76,21 +76,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 			c.applyHeartbeat(ctx, sent, answer)
 		},
 	}
-	if !c.withMaster {
-		heartbeat.Master = recentMaster{master}
-	}
 	heartbeat.Run(ctx)
-}
-
-// recentMaster does not register with a master that is too old. The start of the process checks that too, but
-// the master may have been down then. The cubelet keeps running, because a stop might end its sandboxes.
-type recentMaster struct{ *roleapi.HostClient }
-
-func (m recentMaster) RegisterWithAnswer(ctx context.Context, r roleapi.HostRegisterRequest) (roleapi.HostRegisterAnswer, error) {
-	if err := m.RequireRelease(ctx); err != nil {
-		return roleapi.HostRegisterAnswer{}, err
-	}
-	return m.HostClient.RegisterWithAnswer(ctx, r)
 }
 
 func (c *Cubelet) jobSandboxes() []jobs.Sandbox {

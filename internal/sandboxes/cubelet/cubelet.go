@@ -56,8 +56,6 @@ type Deps struct {
 	TLS      *mtls.Keyring // nil: plain text
 	// NotifyRejected, if not nil, is called when the master rejects the host's certificate or has other CAs.
 	NotifyRejected func()
-	// WithMaster says that this process also runs the master, whose release then needs no check.
-	WithMaster bool
 }
 
 // terminateAllTimeout bounds the termination of all sandboxes at shutdown.
@@ -76,14 +74,13 @@ type Cubelet struct {
 	cache       diskCache
 	checkpoints *statestore.Checkpoints
 
-	tls        *mtls.Keyring
-	refused    func() // may be nil
-	withMaster bool
-	version    string
-	port       int
-	origin     origin
-	disk       string         // see diskspace.ID
-	physical   host.Resources // before overcommit, as measured at startup
+	tls      *mtls.Keyring
+	refused  func() // may be nil
+	version  string
+	port     int
+	origin   origin
+	disk     string         // see diskspace.ID
+	physical host.Resources // before overcommit, as measured at startup
 
 	cancelBase    context.CancelFunc
 	reported      chan struct{} // see Reported
@@ -102,7 +99,7 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	}
 	dir := Dir(d.Config.DataDir)
 	c := &Cubelet{
-		tls: d.TLS, refused: d.NotifyRejected, withMaster: d.WithMaster,
+		tls: d.TLS, refused: d.NotifyRejected,
 		version: d.Version, port: d.GRPCPort, reported: make(chan struct{}),
 		environment: environment{
 			cfg: d.Config, log: d.Log, dir: dir, ledger: newLedger(d.Config.Cubelet, dir),
@@ -166,8 +163,6 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	if c.origin, err = openOrigin(dir, storedClaim(named).ID); err != nil {
 		return nil, err
 	}
-	_, missing := os.Stat(filepath.Join(dir, finalizedFile))
-	c.finalized.Store(missing == nil)
 	c.ledger.openPausedDisk()
 	if c.disk, err = diskspace.ID(dir); err != nil {
 		c.log.WarnContext(ctx, "cannot identify the disk, so no paused sandbox is evicted to a directory",

@@ -20,7 +20,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/transfer"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -64,21 +63,6 @@ func TestSharingSurvivesAMove(t *testing.T) {
 	}
 	b.mustHaveHeap(box, sum)
 	b.mustRead(b.create(tenantRequest("a", snapshots[0])).GetSandboxId(), "/root/file", text)
-
-	// A host of version 0.4.0 gets what it can read, or nothing.
-	older := a.record()
-	older.Restore.Areas = false
-	_, err := store.Install(t.Context(), older, transfer.Install{Tenant: "one", Name: paused.Name, Generation: 9})
-	wantFault(t, "areas for an older host", err, fault.Unsupported)
-	flat, err := store.Upload(t.Context(), a.record(), transfer.Upload{Tenant: "one", Name: transfer.NewName(), Kind: transfer.Sandbox, ID: box, Generation: 2, Flat: true})
-	check(t, err)
-	a.delete(box)
-	check(t, store.install(b, flat, 4))
-	if flat.Needs.Areas || savedstate.IsPacked(b.path("sandboxes", box, "kept-4")) {
-		t.Error("a flat copy has areas")
-	}
-	check(t, b.resume(box, 5))
-	b.mustHaveHeap(box, sum)
 }
 
 // watchedS3 counts the bytes of packs, by who transfers them.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
@@ -52,9 +51,7 @@ type environment struct {
 	metrics  metrics
 	gate     startGate
 
-	finalized     atomic.Bool // the master has said that formats which 0.3.0 cannot read may be written
-	namesRuntimes atomic.Bool // likewise journal.Status.Runtime, which 0.4.0 ignores
-	verifying     sync.Mutex  // lets one background verification read at a time
+	verifying sync.Mutex // lets one background verification read at a time
 
 	baseCtx      context.Context // parent of background work; canceled at shutdown
 	wg           sync.WaitGroup  // tracks all background goroutines

@@ -1,11 +1,14 @@
 package cubelet
 
 import (
+	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // Networks returns the network pool.
@@ -131,14 +134,23 @@ func (c *Cubelet) HoldOperations(id string) (release func()) {
 	return s.opMu.Unlock
 }
 
-// SetFinalized stands in for the response of a master.
-func (c *Cubelet) SetFinalized(is bool) {
-	c.finalized.Store(is)
-	c.namesRuntimes.Store(is)
-}
-
 // HoldVerification delays the background verification of resumed sandboxes.
 func (c *Cubelet) HoldVerification() (release func()) {
 	c.verifying.Lock()
 	return sync.OnceFunc(c.verifying.Unlock)
+}
+
+// flatSaver is a runsc that cannot export packs while flat is set, as the versions before 0.4.0.
+type flatSaver struct {
+	hookedRunsc
+	flat *atomic.Bool
+}
+
+func (d flatSaver) CanExport(ctx context.Context, id string) bool {
+	return !d.flat.Load() && d.hookedRunsc.CanExport(ctx, id)
+}
+
+// SaveFlatWhile makes new sandboxes save flat images while flat is set. Call it before Run.
+func (c *Cubelet) SaveFlatWhile(flat *atomic.Bool) {
+	c.drivers[host.DriverRunsc] = flatSaver{c.drivers[host.DriverRunsc].(hookedRunsc), flat}
 }

@@ -80,7 +80,6 @@ func child(dir string) error {
 	if err != nil {
 		return err
 	}
-	c.SetFinalized(true)
 	if warm {
 		go signalWarm(c, c.Warm, filepath.Join(dir, "cubelet", "waits")) // until the kill
 		go signalWarm(c, c.Standbys, filepath.Join(dir, "cubelet", "stands-by"))
@@ -164,6 +163,7 @@ const (
 
 // fixture is a data directory and its cubelet.
 type fixture struct {
+	flat    *atomic.Bool // see withFlatImages
 	t       *testing.T
 	cfg     config.Config
 	host    hostpb.HostServiceClient
@@ -227,7 +227,9 @@ func (f *fixture) open() *fixture {
 	c, err := cubelet.Open(f.t.Context(), deps(f.cfg))
 	check(f.t, err)
 	f.cube = c
-	c.SetFinalized(true)
+	if f.flat != nil {
+		c.SaveFlatWhile(f.flat)
+	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(f.t, err)
 	s := grpc.NewServer()
@@ -472,3 +474,10 @@ func (f *fixture) path(parts ...string) string {
 }
 
 func fromGRPC(err error) error { return serve.FromGRPC(err) }
+
+// withFlatImages makes the host save memory as an older runsc does, until f.flat is cleared.
+func (f *fixture) withFlatImages() *fixture {
+	f.flat = new(atomic.Bool)
+	f.flat.Store(true)
+	return f
+}

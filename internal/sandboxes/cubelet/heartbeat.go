@@ -2,7 +2,6 @@ package cubelet
 
 import (
 	"context"
-	"slices"
 
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
@@ -54,7 +53,6 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true,
 		EgressForms: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
 		MicroVMCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverMicroVM),
-		VolumeDrivers:       slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !can[name].Volumes }),
 		DriverCapabilities:  can, Guest: c.guests.Current(),
 	}, nil
 }

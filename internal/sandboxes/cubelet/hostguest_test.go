@@ -10,7 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/transfer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
-	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -79,9 +78,6 @@ func TestHostGuestStaysWithSavedMemory(t *testing.T) {
 	defer a.delete(id)
 	check(t, a.pause(id, 2, true))
 	moved := store.upload(a, transfer.Sandbox, id, 2)
-	if older := (&host.Restore{Arch: moved.Needs.Arch}); !strings.Contains(older.Lacks(moved.Needs), "guest") {
-		t.Errorf("a host of 0.3.0 is offered %+v", moved.Needs)
-	}
 	check(t, store.install(b, moved, 2))
 	check(t, b.resumeWithHostGuest(id, 3, false))
 	b.mustHaveGuest(id, "one")

@@ -25,9 +25,6 @@ import (
 // markFile contains the host's mark. Backups leave it out, so a restored host fits a database of any age.
 const markFile = host.MarkFile
 
-// finalizedFile exists while the master reports that the upgrade is finalized.
-const finalizedFile = "finalized"
-
 // origin identifies the machine, and the database that its data belongs to. After Open, only the heartbeat's
 // goroutine uses the fields other than machine.
 type origin struct {
@@ -87,13 +84,6 @@ func (c *Cubelet) originLocked(artifacts []string) roleapi.HostOrigin {
 
 // applyMark stores the mark in a master's response, or logs why there is none.
 func (c *Cubelet) applyMark(ctx context.Context, answer roleapi.HostMarkAnswer) {
-	if path := filepath.Join(c.dir, finalizedFile); c.finalized.Swap(answer.Finalized) != answer.Finalized {
-		removeDraft(path)
-		if answer.Finalized {
-			_ = os.WriteFile(path, nil, 0o600) // without it, the first saves after a restart are only larger
-		}
-	}
-	c.namesRuntimes.Store(answer.Without040)
 	o := &c.origin
 	if answer.Suspended != "" && answer.Suspended != o.suspended {
 		c.log.WarnContext(ctx, "the master's database does not match this host", slog.String("error", answer.Suspended))

@@ -105,27 +105,26 @@ func TestASaveWritesOnlyWhatChanged(t *testing.T) {
 	}
 }
 
-func TestPacksAreWrittenOnlyAfterFinalizing(t *testing.T) {
+func TestFlatImagesAndPacksFollowEachOther(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t).open().withImage()
-	f.cube.SetFinalized(false)
+	f := newFixture(t).withFlatImages().open().withImage()
 	box, sum := f.startHeap(tenantRequest("a", ""), 16)
 	check(t, f.write(box, "/root/file", []byte("text")))
 	flat := f.snapshot(box, true).GetSnapshotId()
 	check(t, f.rollback(box, flat, 2))
-	f.cube.SetFinalized(true)
+	f.flat.Store(false)
 	check(t, f.pause(box, 3, true)) // most of its pages are only in the flat image
 	if savedstate.IsPacked(f.path("snapshots", flat)) || !savedstate.IsPacked(f.path("sandboxes", box, "kept-3")) {
-		t.Error("the formats do not follow the installation")
+		t.Error("the formats do not follow the runtime")
 	}
 	check(t, f.resume(box, 4))
-	f.cube.SetFinalized(false) // as after the restore of an older database
+	f.flat.Store(true)
 	check(t, f.pause(box, 5, true))
 	check(t, f.resume(box, 6))
 	f.mustHaveHeap(box, sum)
 	f.mustRead(box, "/root/file", "text")
 
-	f.cube.SetFinalized(true)
+	f.flat.Store(false)
 	check(t, f.rollback(box, flat, 7))
 	rot(t, f.path("snapshots", flat, "memory", "pages.img"))
 	wantFault(t, "a pause with a damaged flat image", f.pause(box, 8, true), fault.MemoryImageDamaged)

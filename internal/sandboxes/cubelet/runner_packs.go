@@ -21,10 +21,10 @@ import (
 // verifyDelay leaves the disk to a resumed sandbox's first reads.
 const verifyDelay = time.Second
 
-// incrementalWriter is stateWriter for a save of only the changes, if the installation and the runtime allow that.
+// incrementalWriter is stateWriter for a save of only the changes, if the runtime allows that.
 func (s *Runner) incrementalWriter(ctx context.Context) statestore.Writer {
 	w := s.stateWriter()
-	if s.env.finalized.Load() && s.driver.CanExport(ctx, s.box.ID) {
+	if s.driver.CanExport(ctx, s.box.ID) {
 		w.Packing = s.env.saved.Packing(s.boxID, s.ledger.snapshots.Latest(s.id)...)
 	}
 	return w

@@ -155,8 +155,7 @@ func rot(t *testing.T, pages string) {
 
 func TestADamagedImageIsNeverUsed(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t).open().withImage()
-	f.cube.SetFinalized(false) // packs_test.go damages packs
+	f := newFixture(t).withFlatImages().open().withImage() // packs_test.go damages packs
 	parent, _ := f.startHeap(tenantRequest("a", ""), 32)
 	snapshot := f.snapshot(parent, true).GetSnapshotId()
 	defer f.dropSnapshot(snapshot)

@@ -18,9 +18,6 @@ import (
 
 // takeForResumeLocked counts a resume of e as demand, and returns a standby for it, or nil.
 func (p *warmPool) takeForResumeLocked(e journal.Entry) *Runner {
-	if !p.env.namesRuntimes.Load() {
-		return nil
-	}
 	pool, ok := p.poolFor(e.Spec, &statestore.Source{Memory: e.Saved.WithMemory, Guest: e.Saved.Guest, Runtime: e.Saved.Runtime})
 	if !ok {
 		return nil

@@ -90,10 +90,6 @@ func TestResumesThatTakeNoStandby(t *testing.T) {
 	if s, err := f.get(id); err != nil || usedStandby(s) {
 		t.Errorf("a resume of the files alone: %v, %v", s, err)
 	}
-	f.cube.SetFinalized(false)
-	if f.resumedInStandby(id, 6) {
-		t.Error("a resume used a standby while the last release could return")
-	}
 }
 
 func TestResumeReplacesUnusableStandby(t *testing.T) {

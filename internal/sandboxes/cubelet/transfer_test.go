@@ -31,9 +31,8 @@ import (
 // stateStore is the master's side of transfers.
 type stateStore struct {
 	*transfer.Service
-	t      *testing.T
-	dir    string
-	format *transfer.Format
+	t   *testing.T
+	dir string
 }
 
 func newStateStore(t *testing.T) stateStore {
@@ -46,10 +45,8 @@ func newStateStoreIn(t *testing.T, store config.ArtifactStore) stateStore {
 	keys := func(_ context.Context, purpose, tenant string) ([]config.Secret, error) {
 		return []config.Secret{config.Secret(purpose + tenant)}, nil
 	}
-	format := new(transfer.Areas)
 	c := transfer.Config{Store: store, Hosts: pool, Keys: keys, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	c.Format = func(context.Context) (transfer.Format, error) { return *format, nil }
-	return stateStore{transfer.New(c), t, store.StateDir, format}
+	return stateStore{transfer.New(c), t, store.StateDir}
 }
 
 // record gives each start of a cubelet its own ID, and so its own connection: it may reuse a port.
@@ -151,10 +148,8 @@ func TestSandboxMovesWithItsVolumeAndReturns(t *testing.T) {
 	wantFault(t, "a late drop", store.drop(b, box, 2), fault.StaleGeneration)
 	check(t, b.write(box, "/work/space/note", []byte("on b")))
 	check(t, b.pause(box, 4, false))
-	*store.format = transfer.Loose
 	second := store.upload(b, transfer.Sandbox, box, 4)
 
-	*store.format = transfer.Areas
 	_, failure := a.stalledUpload(hostpb.StateKind_STATE_KIND_SANDBOX, box, 2)
 	check(t, a.resume(box, 3))
 	wantFault(t, "an upload during a resume", failure(), fault.StaleGeneration)

@@ -2,7 +2,6 @@ package host
 
 import (
 	"cmp"
-	"slices"
 )
 
 // DriverCapabilities is what a driver can do on one host, as far as that affects placement.
@@ -18,14 +17,7 @@ type DriverCapabilities struct {
 
 // CapabilitiesOf returns the capabilities of a driver; empty: of the host's default.
 func (r *Registration) CapabilitiesOf(driver string) DriverCapabilities {
-	driver = cmp.Or(driver, r.DefaultDriver, DriverRunsc)
-	if reported, ok := r.DriverCapabilities[driver]; ok {
-		return reported
-	}
-	// A registration may omit them, and the stored one of a host that last ran 0.3.0 has none.
-	return DriverCapabilities{
-		SavesFiles: driver != DriverMicroVM, SavesMemory: driver == DriverRunsc, Volumes: slices.Contains(r.VolumeDrivers, driver),
-	}
+	return r.DriverCapabilities[cmp.Or(driver, r.DefaultDriver, DriverRunsc)]
 }
 
 // MemoryNeeds returns what memory that a driver saves on the host requires of others. r.Restore must be set.

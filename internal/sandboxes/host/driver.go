@@ -44,7 +44,7 @@ func (r *Registration) Offers(driver string) bool {
 const MicroVMRuntimePrefix = DriverMicroVM + "-"
 
 // UpgradeAdvice tells how a host gains the abilities that its driver lacks.
-const UpgradeAdvice = "upgrade older cubelets, and for microVMs install QEMU 10 or newer"
+const UpgradeAdvice = "use another driver, or for microVMs install QEMU 10 or newer"
 
 // AllowedCapabilities returns the capabilities that sandboxes may add under a driver with a kernel of
 // its own. Hosts do not report those of other drivers.

@@ -68,10 +68,7 @@ type Registration struct {
 	Labels        map[string]string
 	Drivers       []string // see OfferedDrivers
 	DefaultDriver string   // used when a request names no driver
-	VolumeDrivers []string `json:",omitempty"` // those of Drivers that can mount volumes; none on an older cubelet
 	EgressProxy   bool     `json:",omitempty"` // can check names and inject headers
-	EgressForms   bool     `json:",omitempty"` // see netpolicy.NewForm
-	TemplateCache bool     `json:",omitempty"` // can cache on-demand templates; an older cubelet cannot
 	Capacity      Resources
 	Allocatable   Resources
 	Version       string // of the cubelet
@@ -86,9 +83,12 @@ type Registration struct {
 	RunscCapabilities []string `json:",omitempty"`
 	// MicroVMCapabilities are those under the microvm driver.
 	MicroVMCapabilities []string `json:",omitempty"`
-	// Restore is nil on an older cubelet, which cannot transfer saved state.
+	// Restore is nil if the cubelet cannot transfer saved state.
 	Restore *Restore `json:",omitempty"`
 	Machine Machine  `json:",omitempty"`
+
+	// These are not read. A master of 0.6.0 needs them in the stored registration.
+	EgressForms, TemplateCache bool `json:",omitempty"`
 }
 
 // Status is the content of a cubelet's heartbeat.

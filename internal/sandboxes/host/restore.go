@@ -29,31 +29,23 @@ type Restore struct {
 	Arch        string   `json:"arch"`                   // the CPU architecture, such as amd64
 	Runtimes    []string `json:"runtimes,omitempty"`     // versions of all drivers' runtimes whose memory it can restore
 	CPUFeatures []string `json:"cpu_features,omitempty"` // names of CPU features
-	Guests      bool     `json:"guests,omitempty"`       // it can restore memory that comes with a guest other than its template's
-	// it transfers packed state as live pages, and can use presigned links for that
-	Areas         bool     `json:"areas,omitempty"`
+	Guests      bool     `json:"guests,omitempty"`       // true; a master of 0.6.0 needs it
+	Areas       bool     `json:"areas,omitempty"`        // true; a master of 0.6.0 needs it
+
 	TakesRuntimes bool     `json:"takes_runtimes,omitempty"`   // it accepts other versions of runsc from a master
 	Retired       []string `json:"retired_runtimes,omitempty"` // the versions that it does not accept
 	// Saves has, by driver, what memory that this host saves requires of others.
 	Saves map[string]Needs `json:"saves,omitempty"`
-	// Runsc is the installed version of runsc, on which new sandboxes start. Cubelets up to 0.5.0 do not report it.
+	// Runsc is the installed version of runsc, on which new sandboxes start.
 	Runsc string `json:"runsc,omitempty"`
 }
 
 // InstalledRunsc returns the version of runsc on which the host starts sandboxes, or "" if that is unknown.
-// For a cubelet that does not report it, it is known if the host has only one version besides the bundled one.
 func (r *Restore) InstalledRunsc() string {
 	if r == nil {
 		return ""
 	}
-	if r.Runsc != "" {
-		return r.Runsc
-	}
-	candidates := slices.DeleteFunc(slices.Clone(r.Runtimes), func(v string) bool { return !IsOwnRunsc(v) || v == FirstRunsc })
-	if len(candidates) == 1 {
-		return candidates[0]
-	}
-	return ""
+	return r.Runsc
 }
 
 // Needs is what saved state requires of a host. Only memory needs more than an architecture.
@@ -76,13 +68,9 @@ func (n Needs) FilesOnly() Needs { return Needs{Arch: n.Arch, Guest: n.Guest, Ar
 func (r *Restore) Lacks(n Needs) string {
 	switch {
 	case r == nil:
-		return "its cubelet is too old to transfer saved state"
+		return "its cubelet cannot transfer saved state"
 	case n.Arch != "" && n.Arch != r.Arch:
 		return "its architecture is " + r.Arch + ", not " + n.Arch
-	case n.Guest && !r.Guests:
-		return "its cubelet is too old to restore memory with a guest of its own"
-	case n.Areas && !r.Areas:
-		return "its cubelet is too old for the format of the copy"
 	case n.Retired:
 		return "runtime " + n.Runtime + " was retired for the whole installation"
 	case n.Runtime != "" && !slices.Contains(r.Runtimes, n.Runtime) &&

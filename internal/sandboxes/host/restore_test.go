@@ -18,19 +18,3 @@ func TestMemoryNeedsOnlyItsOwnDriver(t *testing.T) {
 		}
 	}
 }
-
-func TestTheInstalledRunscIsReportedOrInferred(t *testing.T) {
-	for name, c := range map[string]struct {
-		restore *Restore
-		want    string
-	}{
-		"reported":            {&Restore{Runsc: "paddock-a", Runtimes: []string{"paddock-a", "paddock-b"}}, "paddock-a"},
-		"a host of 0.5.0":     {&Restore{Runtimes: []string{FirstRunsc, "paddock-a", "microvm-1-kvm"}}, "paddock-a"},
-		"one with a copy too": {&Restore{Runtimes: []string{FirstRunsc, "paddock-a", "paddock-b"}}, ""},
-		"no report at all":    {nil, ""},
-	} {
-		if got := c.restore.InstalledRunsc(); got != c.want {
-			t.Errorf("%s: got %q, want %q", name, got, c.want)
-		}
-	}
-}

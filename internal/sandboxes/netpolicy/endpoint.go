@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -66,21 +65,4 @@ func malformedEntry(field, s string) error {
 		problem, remedy = "the port must be one number from 1 to 65535", "write an entry for each TCP port, as in db.example.com:5432"
 	}
 	return &fault.Error{Code: fault.InvalidInput, Message: field + " " + strconv.Quote(fault.Clip(s, maxDomain)) + ": " + problem, Remedy: remedy}
-}
-
-// NewForm names a form in a normalized policy that release 0.3.0 lacks, or returns "". That release
-// refuses the syntax of each in a request, but would misread it in stored data.
-func NewForm(c *client.NetworkConfig) string {
-	if c != nil && slices.ContainsFunc(c.AllowOut, func(s string) bool { return strings.Contains(s, ":") }) {
-		return "a domain with a port"
-	}
-	for _, r := range Injections(c) {
-		if Rule(r).Parameter() != "" {
-			return "an injection rule for a query parameter"
-		}
-		if strings.Contains(r.Value, encodeStart) {
-			return "an injection rule that encodes credentials"
-		}
-	}
-	return ""
 }

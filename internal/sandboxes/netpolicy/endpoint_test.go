@@ -12,7 +12,7 @@ import (
 
 func TestEntriesWithAPort(t *testing.T) {
 	c, err := Normalize(&client.NetworkConfig{AllowOut: []string{"DB.example.:05432", "*.git.example:22"}})
-	if err != nil || !slices.Equal(c.AllowOut, []string{"db.example:5432", "*.git.example:22"}) || NewForm(c) == "" || OpensPrivate(c) {
+	if err != nil || !slices.Equal(c.AllowOut, []string{"db.example:5432", "*.git.example:22"}) || OpensPrivate(c) {
 		t.Fatalf("%+v, %v", c, err)
 	}
 	p, err := FromProto(ToProto(c))

@@ -208,7 +208,7 @@ func fetchers(c *cycle, m uint64) uint64 {
 	scope := c.req.FetchScope
 	return filterLanes(m, func(i int) bool {
 		h := c.p.hosts[i]
-		return h.TemplateCache && (len(scope) == 0 || slices.Contains(scope, string(h.ID)) || slices.Contains(scope, h.IP))
+		return len(scope) == 0 || slices.Contains(scope, string(h.ID)) || slices.Contains(scope, h.IP)
 	})
 }
 

@@ -122,13 +122,6 @@ func Freed(ctx context.Context, tx *store.Tx, id string) (bytes int64, _ error) 
 	return max(0, bytes), err
 }
 
-// MarkUncounted asks for a recount of the snapshots that version 0.4.0 has stored.
-func MarkUncounted(ctx context.Context, tx *store.Tx) error {
-	_, err := tx.Exec(ctx, `UPDATE durable_copy SET family = COALESCE((SELECT sandbox_id FROM snapshot WHERE snapshot.id = durable_copy.id), ''), stored_us = as_of_us, recount = 1
-		WHERE family = '' AND kind = 'snapshot' AND manifest <> ''`)
-	return err
-}
-
 // ToRecount returns copies that are marked for a recount, after an ID.
 func ToRecount(ctx context.Context, tx *store.Tx, after string, limit int) ([]Share, error) {
 	return store.Collect(ctx, tx, func(r store.Scanner) (s Share, err error) {

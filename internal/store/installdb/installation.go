@@ -10,40 +10,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// The formats of stored data.
-const (
-	Format3 = 3 // version 0.3.0
-	Format4 = 4 // version 0.4.0
-	Latest  = store.LatestFormat
-)
-
-// StepProcesses is the migration that added the table of running processes. Version 0.3.0 does not have it.
-const StepProcesses = 33
-
-// StepCounters is the migration that added counters, the index of labels, and the hosts' own rows for their artifacts
-// and times of return. Version 0.4.0 ignores them, so they are relied on only once that step is finalized.
-const StepCounters = 39
-
-// StepNames is the migration that added the names of sandboxes. Version 0.4.0 would neither check nor free them.
-const StepNames = 42
-
-// StepSharedCopies is the migration that added the bytes that durable copies share. Version 0.4.0 would not count those
-// again after a delete, and can read neither copies with areas nor packs with keys of their own.
-const StepSharedCopies = 43
-
-// StepEviction is the migration that came with the eviction of paused sandboxes. Version 0.4.0 would not wait for
-// room to wake one, and would let it expire during an outage.
-const StepEviction = 44
-
-// StepImagePacks is the migration that came with images in packs, which version 0.4.0 cannot read.
-const StepImagePacks = 45
-
-// StepRevocation is the migration that added retired runtimes. Version 0.5.0 would still give those to hosts,
-// and its template center rejects download tickets that are bound to a host.
-const StepRevocation = 46
-
-// StepDownloads is a migration that version 0.5.0 lacks. That version would take a recording for a mount without a path.
-const StepDownloads = StepRevocation
+// Latest is the newest format of stored data.
+const Latest = store.LatestFormat
 
 // Installation is the row that every database has.
 type Installation struct {
@@ -58,13 +26,14 @@ type Installation struct {
 	RewoundAt time.Time
 	// DiscardBefore is an operator's intent to delete older data in stores that has no row.
 	DiscardBefore time.Time
-	// CountedUS is when the counters were last recounted, or 0 while they must not be trusted.
+	// CountedUS is when the counters were last recounted, or 0 until a master has first done so.
 	CountedUS int64
 	// SummedUS is the end of the last interval that the hourly sums of usage include.
 	SummedUS int64
 }
 
-// Current reports whether the upgrade to this version is finalized.
+// Current reports whether the upgrade to this version is finalized. It is the only gate: a format that the
+// previous release cannot read is written only then.
 func (i Installation) Current() bool {
 	return i.Format >= Latest && i.FinalizedStep >= store.LatestStep()
 }
@@ -86,19 +55,6 @@ func get(ctx context.Context, tx *store.Tx) (i Installation, _ error) {
 	return i, err
 }
 
-// Format returns Installation.Format, or 0 while a restore has removed the row. Unlike Get, it also works on
-// the schema of an earlier release, from StepProcesses on.
-func Format(ctx context.Context, tx *store.Tx) (format int, err error) {
-	_, err = tx.Row(ctx, `SELECT format FROM installation WHERE id = 1`, nil, &format)
-	return format, err
-}
-
-// Finalized reports whether data may be written in a format.
-func Finalized(ctx context.Context, tx *store.Tx, format int) (bool, error) {
-	i, err := Get(ctx, tx)
-	return i.Format >= format, err
-}
-
 // Finalize allows the latest format and shuts out earlier versions. It reports whether that is a change.
 func Finalize(ctx context.Context, tx *store.Tx) (bool, error) {
 	step := store.LatestStep()
@@ -113,15 +69,9 @@ func Discard(ctx context.Context, tx *store.Tx) error {
 	return err
 }
 
-// Counted reports whether the counters and the index of labels can be trusted.
-func Counted(ctx context.Context, tx *store.Tx) (bool, error) {
-	i, err := Get(ctx, tx)
-	return i.CountedUS > 0, err
-}
-
 // SetCounted records a recount. It returns fault.VersionConflict if there has been another since that of was.
 func SetCounted(ctx context.Context, tx *store.Tx, was Installation) error {
-	return tx.ExecVersioned(ctx, `UPDATE installation SET counted_us = ? WHERE id = 1 AND counted_us = ? AND finalized_step >= ?`, tx.Now.UnixMicro(), was.CountedUS, StepCounters)
+	return tx.ExecVersioned(ctx, `UPDATE installation SET counted_us = ? WHERE id = 1 AND counted_us = ?`, tx.Now.UnixMicro(), was.CountedUS)
 }
 
 // SetSummed sets Installation.SummedUS. It returns fault.VersionConflict if that differs from the value in was.

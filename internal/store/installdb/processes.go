@@ -7,7 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// Process is a running control role, or a cubelet that is too old to register. Other hosts have their own table.
+// Process is a running control role. Hosts have their own table.
 type Process struct {
 	ID      string // new for each start
 	Role    string
@@ -24,15 +24,11 @@ func PutProcess(ctx context.Context, tx *store.Tx, p Process) error {
 	if n, err := tx.Exec(ctx, `UPDATE process SET heard_us = ? WHERE id = ?`, tx.Now.UnixMicro(), p.ID); err != nil || n > 0 {
 		return err
 	}
-	if _, err := tx.Exec(ctx, `DELETE FROM process WHERE heard_us < ? AND id <> ?`, tx.Now.Add(-processRetention).UnixMicro(), Unreported); err != nil {
+	if _, err := tx.Exec(ctx, `DELETE FROM process WHERE heard_us < ?`, tx.Now.Add(-processRetention).UnixMicro()); err != nil {
 		return err
 	}
-	return insertProcess(ctx, tx, p, tx.Now.UnixMicro())
-}
-
-func insertProcess(ctx context.Context, tx *store.Tx, p Process, heard int64) error {
 	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO process (id, role, machine, version, heard_us) VALUES (?, ?, ?, ?, ?)`,
-		p.ID, p.Role, store.NotNull([]byte(p.Machine)), store.NotNull([]byte(p.Version)), heard)
+		p.ID, p.Role, store.NotNull([]byte(p.Machine)), store.NotNull([]byte(p.Version)), tx.Now.UnixMicro())
 }
 
 // DeleteProcess records that a process has stopped.
@@ -49,20 +45,4 @@ func Processes(ctx context.Context, tx *store.Tx) ([]Process, error) {
 		p.HeardAt = time.UnixMicro(heard)
 		return p, err
 	}, `SELECT id, role, machine, version, heard_us FROM process ORDER BY role, machine, id`)
-}
-
-// Unreported is the ID of the row that stands for the masters and cloud roles of version 0.3.0.
-const Unreported = "unreported"
-
-// DetectUnreported updates the row Unreported if such a process has swept since the last call. Those
-// processes do not report, but they prune a marker that later versions leave alone.
-func DetectUnreported(ctx context.Context, tx *store.Tx) error {
-	if placed, err := tx.PlacePruneMarker(ctx); !placed {
-		return err
-	}
-	if n, err := tx.Exec(ctx, `UPDATE process SET heard_us = ? WHERE id = ?`, tx.Now.UnixMicro(), Unreported); err != nil || n > 0 {
-		return err
-	}
-	// The first marker proves nothing.
-	return insertProcess(ctx, tx, Process{ID: Unreported, Role: "master or cloud", Version: "0.3.0"}, 0)
 }

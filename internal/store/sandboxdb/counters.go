@@ -6,11 +6,10 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // A tenant has a counter for each state of its sandboxes, and separate ones for those with a suffix. Every write
-// keeps them up to date, but version 0.4.0 does not, so readers sum the rows until installdb.Installation.Counted.
+// keeps them up to date.
 const (
 	idleSuffix        = "/idle"
 	unconfirmedSuffix = "/unconfirmed" // see ReleaseQuota
@@ -140,18 +139,13 @@ func recordChange(ctx context.Context, tx *store.Tx, was, now sandbox.Sandbox) e
 	return reindex(ctx, tx, was, now)
 }
 
-// countersOf returns the counters of some tenants. If they are not trusted, it sums the given sources instead.
-func countersOf(ctx context.Context, tx *store.Tx, owners Owners, sources ...source) (store.Counts, error) {
+// countersOf returns the counters of some tenants.
+func countersOf(ctx context.Context, tx *store.Tx, owners Owners) (store.Counts, error) {
 	tenant, visible := owners.resolve(ctx)
 	if !visible {
 		return nil, nil
 	}
-	if trusted, err := installdb.Counted(ctx, tx); err != nil {
-		return nil, err
-	} else if trusted {
-		return tx.Counters(ctx, tenant)
-	}
-	return sum(ctx, tx, owners.where(ctx, "tenant"), sources...)
+	return tx.Counters(ctx, tenant)
 }
 
 // parseCounter returns the state of a sandbox counter's name, and its suffix. The state of any other is not valid.
@@ -162,7 +156,7 @@ func parseCounter(name string) (state sandbox.State, suffix string) {
 
 // StoredBytes returns the size of a tenant's durable copies, without what they share.
 func StoredBytes(ctx context.Context, tx *store.Tx, tenant string) (int64, error) {
-	counts, err := countersOf(ctx, tx, allOf(tenant), copies)
+	counts, err := countersOf(ctx, tx, allOf(tenant))
 	return counts[store.Counter{Tenant: tenant, Name: CounterCopies}].DiskBytes, err
 }
 

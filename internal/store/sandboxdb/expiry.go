@@ -112,22 +112,9 @@ func exemptFrom(s installdb.Suspension) (condition string, args []any) {
 }
 
 // RestartIdleTimers records that a host's sandboxes are within their users' reach again, which counts as a use of
-// each. It only notes the time on the host's row, for ApplyReturn. Until the upgrade is finalized it writes the
-// sandboxes instead, because a master of version 0.4.0 does not read that time.
+// each. It only notes the time on the host's row, for ApplyReturn.
 func RestartIdleTimers(ctx context.Context, tx *store.Tx, id host.ID) error {
-	inst, err := installdb.Get(ctx, tx)
-	if err != nil {
-		return err
-	}
-	if inst.FinalizedStep >= installdb.StepCounters {
-		_, err := tx.Exec(ctx, `UPDATE host SET returned_us = ? WHERE id = ?`, tx.Now.UnixMicro(), []byte(id))
-		return err
-	}
-	ids, err := store.Collect(ctx, tx, store.ScanValue[sandbox.ID], `SELECT id FROM sandbox`+tx.ByIndex("sandbox_host_state")+`
-		WHERE host_id = ? AND state IN ('running', 'pausing', 'paused', 'resuming') AND expires_us > 0 ORDER BY id`, []byte(id))
-	if err == nil {
-		_, err = extendExpiries(ctx, tx, ids, tx.Now, "")
-	}
+	_, err := tx.Exec(ctx, `UPDATE host SET returned_us = ? WHERE id = ?`, tx.Now.UnixMicro(), []byte(id))
 	return err
 }
 

@@ -8,19 +8,18 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // Reporter is what a heartbeat needs of its host's row.
 type Reporter struct {
 	ID          host.ID
 	Machine     host.Machine
-	TooOld      bool   // see host.Registration.TooOld
+	Version     string // of the cubelet
 	Runsc       string // see host.Restore.InstalledRunsc
 	Quota       host.Quota
 	HeartbeatAt time.Time
-	// ArtifactsDigest is host.ArtifactsDigest of the list in the table host_artifacts. It is empty while the list is
-	// part of the status, where version 0.4.0 reads it.
+	// ArtifactsDigest is host.ArtifactsDigest of the list in the table host_artifacts. It is empty until the host
+	// has sent one.
 	ArtifactsDigest string
 
 	revision  int64
@@ -40,7 +39,7 @@ func scanReporter(r store.Scanner) (h Reporter, err error) {
 	h.Machine = f.Machine
 	h.Quota = f.Settings.Quota
 	h.HeartbeatAt = time.UnixMicro(heard)
-	h.TooOld = f.TooOld()
+	h.Version = f.Version
 	h.Runsc = f.Restore.InstalledRunsc()
 	return h, err
 }
@@ -75,9 +74,7 @@ func RecordHeartbeat(ctx context.Context, tx *store.Tx, h Reporter, s host.Statu
 		}
 	}
 	s.Usage.LocalMetricAt = tx.Now
-	if digest != "" {
-		s.Artifacts = nil
-	}
+	s.Artifacts = nil
 	status, err := json.Marshal(s)
 	if err != nil {
 		return "", err
@@ -90,11 +87,8 @@ func RecordHeartbeat(ctx context.Context, tx *store.Tx, h Reporter, s host.Statu
 	return digest, err
 }
 
-// putArtifacts stores a host's list if it has changed, and returns its digest, or "" if it must stay in the status.
+// putArtifacts stores a host's list if it has changed, and returns its digest.
 func putArtifacts(ctx context.Context, tx *store.Tx, h Reporter, artifacts []string) (string, error) {
-	if inst, err := installdb.Get(ctx, tx); err != nil || inst.FinalizedStep < installdb.StepCounters {
-		return "", err
-	}
 	digest := host.ArtifactsDigest(artifacts)
 	if digest == h.ArtifactsDigest {
 		return digest, nil

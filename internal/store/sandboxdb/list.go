@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -108,8 +107,8 @@ func (f Filter) bestLabel(ctx context.Context, tx *store.Tx, digests []string) (
 	if len(digests) == 0 || f.byState || len(f.States) == 0 || slices.Contains(f.States, sandbox.Terminated) {
 		return "", nil
 	}
-	least, counted, err := f.counted(ctx, tx)
-	if !counted {
+	least, err := f.counted(ctx, tx)
+	if err != nil {
 		return "", err
 	}
 	if len(digests) == 1 && least >= maxProbe {
@@ -128,11 +127,8 @@ func (f Filter) bestLabel(ctx context.Context, tx *store.Tx, digests []string) (
 	return best, nil
 }
 
-// counted returns how many sandboxes have the owner and the states of f, if the counters are trusted.
-func (f Filter) counted(ctx context.Context, tx *store.Tx) (n int64, trusted bool, err error) {
-	if trusted, err = installdb.Counted(ctx, tx); !trusted {
-		return 0, false, err
-	}
+// counted returns how many sandboxes have the owner and the states of f.
+func (f Filter) counted(ctx context.Context, tx *store.Tx) (n int64, err error) {
 	counts, err := countersOf(ctx, tx, f.Owners)
 	for _, part := range f.split() {
 		for c, a := range counts {
@@ -142,7 +138,7 @@ func (f Filter) counted(ctx context.Context, tx *store.Tx) (n int64, trusted boo
 			}
 		}
 	}
-	return n, err == nil, err
+	return n, err
 }
 
 // ListSandboxes returns the sandboxes that match f, by default newest first.
@@ -229,13 +225,11 @@ func PageSandboxes(ctx context.Context, tx *store.Tx, f Filter) (page []sandbox.
 func (f Filter) listState(ctx context.Context, tx *store.Tx) ([]sandbox.Sandbox, error) {
 	f.byState = true
 	if f.idle != nil && f.States[0] == sandbox.Paused {
-		n, counted, err := f.counted(ctx, tx)
-		if err != nil || counted && n <= 0 {
+		n, err := f.counted(ctx, tx)
+		if err != nil || n <= 0 {
 			return nil, err
 		}
-		if counted {
-			f.Limit = min(f.Limit, int(n))
-		}
+		f.Limit = min(f.Limit, int(n))
 	}
 	return ListSandboxes(ctx, tx, f)
 }
@@ -289,9 +283,7 @@ func (f Filter) split() (parts []Filter) {
 func CountSandboxes(ctx context.Context, tx *store.Tx, f Filter) (n int64, _ error) {
 	if f.HostID == "" && f.TemplateID == "" && f.Search == "" && f.IDEnd == "" && len(f.Labels) == 0 &&
 		f.ChangedBefore.IsZero() && f.ExpiredBy.IsZero() && f.CreatedSince.IsZero() {
-		if n, counted, err := f.counted(ctx, tx); counted || err != nil {
-			return n, err
-		}
+		return f.counted(ctx, tx)
 	}
 	q, err := f.query(ctx, tx)
 	if err == nil {

@@ -6,7 +6,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // The conditions on a sandbox's phase, in SQL. storetest compares them with sandbox.Sandbox.Phase.
@@ -28,14 +27,8 @@ const (
 func ListMoving(ctx context.Context, tx *store.Tx) ([]sandbox.Sandbox, error) {
 	var w store.Where
 	w.And(inPause + ` AND ` + hasMove)
-	from := "sandbox"
-	if indexed, err := installdb.Counted(ctx, tx); err != nil {
-		return nil, err
-	} else if indexed {
-		from = byLabel(tx)
-		w.And("entry > ? AND entry < ?", movingDigest, afterEntries(movingDigest))
-	}
-	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM `+from+w.SQL(), w.Args...)
+	w.And("entry > ? AND entry < ?", movingDigest, afterEntries(movingDigest))
+	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM `+byLabel(tx)+w.SQL(), w.Args...)
 }
 
 // recordMarks updates what is derived from the marks of s. It must follow each write of them.

@@ -62,7 +62,7 @@ var (
 
 // QuotaUsageOf returns what counts against a tenant's quota.
 func QuotaUsageOf(ctx context.Context, tx *store.Tx, tenant string) (h QuotaUsage, _ error) {
-	counts, err := countersOf(ctx, tx, allOf(tenant), liveSandboxes, snapshots, volumes)
+	counts, err := countersOf(ctx, tx, allOf(tenant))
 	for c, a := range counts {
 		switch state, suffix := parseCounter(c.Name); {
 		case c.Name == counterSnapshots, c.Name == counterVolumes:

@@ -30,7 +30,7 @@ func ownRows(ctx context.Context, tx *store.Tx, states string) (string, []any) {
 
 // TotalsByState sums the caller's sandboxes that have not terminated. A state may have several totals.
 func TotalsByState(ctx context.Context, tx *store.Tx) (totals []StateTotal, _ error) {
-	counts, err := countersOf(ctx, tx, Owners{}, liveSandboxes)
+	counts, err := countersOf(ctx, tx, Owners{})
 	for c, a := range counts {
 		if state, suffix := parseCounter(c.Name); isLive(state) {
 			totals = append(totals, StateTotal{

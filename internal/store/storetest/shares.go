@@ -13,7 +13,8 @@ import (
 )
 
 func copiesCountSharedBytesOnce(t *testing.T, fresh Fresh) {
-	s, source := open(t, fresh(t)), testSandbox(1)
+	dsn := fresh(t)
+	s, source := open(t, dsn), testSandbox(1)
 	family := string(source.ID)
 	expect := func(what string, want int64, marked ...string) {
 		t.Helper()
@@ -68,11 +69,15 @@ func copiesCountSharedBytesOnce(t *testing.T, fresh Fresh) {
 	}
 	expect("after the recount", 1102)
 
-	update(t, s, func(ctx context.Context, tx *store.Tx) error {
-		_, err := tx.Exec(ctx, `UPDATE durable_copy SET family = '' WHERE id = 'b'`) // as version 0.4.0 writes it
-		return errors.Join(err, durabledb.MarkUncounted(ctx, tx))
+	update(t, s, func(ctx context.Context, tx *store.Tx) error { // as format 4 has it
+		_, err1 := tx.Exec(ctx, `UPDATE durable_copy SET family = '' WHERE id = 'b'`)
+		_, err2 := tx.Exec(ctx, `DELETE FROM goose_db_version WHERE version_id >= 47`)
+		return errors.Join(err1, err2, DropColumnsAfter(ctx, s, tx, 46))
 	})
-	expect("after finalizing", 1102, "b")
+	if err := reopen(t, dsn, true); err != nil {
+		t.Fatal(err)
+	}
+	expect("after the migration", 1102, "b")
 	remove("c", 1092)
 	remove("b", 10)
 	expect("without copies", 0)

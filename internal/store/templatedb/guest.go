@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -22,12 +21,8 @@ func BuiltWithDefaultGuest(request []byte) bool {
 	return json.Unmarshal(request, &o) == nil && o == guestOrigin{}
 }
 
-// UsesHostGuest reports whether hosts may replace the guest of a template. Version 0.3.0 cannot restore the
-// memory of such sandboxes, so they wait until the upgrade is finalized.
+// UsesHostGuest reports whether hosts may replace the guest of a template.
 func UsesHostGuest(ctx context.Context, tx *store.Tx, d template.Definition) (bool, error) {
-	if finalized, err := installdb.Finalized(ctx, tx, installdb.Format4); !finalized {
-		return false, err
-	}
 	var o guestOrigin
 	switch known := json.Unmarshal(d.Request, &o) == nil; {
 	case !known, o.Envd != "", d.ImageRef == template.BuildSandboxImage: // a build needs its template center's guest

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -36,11 +35,6 @@ func TenantBytes(ctx context.Context, tx *store.Tx, tenant string) (int64, error
 			UNION SELECT artifact_id FROM job WHERE tenant = ? AND image_ref <> ? AND state IN ('built', 'distributing')) u ON u.artifact_id = a.id`,
 			[]any{owner, temporary, owner, temporary}, &size)
 		return size, err
-	}
-	if trusted, err := installdb.Counted(ctx, tx); err != nil {
-		return 0, err
-	} else if !trusted {
-		return sum()
 	}
 	counters, err := tx.Counters(ctx, &tenant)
 	if err != nil {

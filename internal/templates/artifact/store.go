@@ -22,9 +22,8 @@ type Store struct {
 	blob.Store
 	// Chunked is the layout of new images. Both layouts are always readable.
 	Chunked bool
-	// Direct means that hosts may fetch the chunks from the store. New images are then in packs, once MayPack agrees.
-	Direct  bool
-	MayPack func(context.Context) (bool, error) // nil means never
+	// Direct means that hosts may fetch the chunks from the store. New images are then in packs.
+	Direct bool
 
 	chunks *chunks.Store
 }
@@ -137,12 +136,8 @@ func (s *Store) Plan(ctx context.Context, image io.Reader, size int64) (chunks.P
 
 // PutPlanned stores an image in chunks, and replaces any data at key.
 func (s *Store) PutPlanned(ctx context.Context, key string, image io.ReaderAt, p chunks.Plan) error {
-	packs, err := s.packs(ctx)
-	if err != nil {
-		return err
-	}
 	put := s.chunks.PutPlanned
-	if packs {
+	if s.Direct {
 		put = s.chunks.PutInPacks
 	}
 	if err := put(ctx, key, image, p); err != nil {
@@ -159,23 +154,11 @@ func (s *Store) Remove(ctx context.Context, key string) error {
 	return s.removeChunks(ctx, key)
 }
 
-// packs reports whether new images are stored in packs.
-func (s *Store) packs(ctx context.Context) (bool, error) {
-	if !s.Direct || s.MayPack == nil {
-		return false, nil
-	}
-	return s.MayPack(ctx)
-}
-
 func (s *Store) removeChunks(ctx context.Context, key string) error {
 	if s.Backend() == "dir" {
 		return s.chunks.Remove(ctx, key)
 	}
-	packs, err := s.packs(ctx)
-	if err != nil {
-		return err
-	}
-	return s.chunks.RemovePlain(ctx, key, !packs)
+	return s.chunks.RemovePlain(ctx, key, !s.Direct)
 }
 
 // Collect removes the chunks that no image needs.
@@ -183,9 +166,5 @@ func (s *Store) Collect(ctx context.Context) (chunks.Collected, error) {
 	if s.Backend() == "dir" {
 		return s.chunks.Collect(ctx)
 	}
-	packs, err := s.packs(ctx)
-	if err != nil {
-		return chunks.Collected{}, err
-	}
-	return s.chunks.CollectSealed(ctx, !packs) // an earlier setting may have left packs
+	return s.chunks.CollectSealed(ctx, !s.Direct) // an earlier setting may have left packs
 }

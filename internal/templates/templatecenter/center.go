@@ -147,7 +147,7 @@ func (c *Center) open() (err error) {
 		return errors.Join(err, c.cache.Close(), c.work.Close())
 	}
 	c.legacy = findLegacy(c.cfg.ArtifactStore)
-	c.artifacts, artifacts.MayPack = artifacts, c.mayPack
+	c.artifacts = artifacts
 	c.guard = &installation.Writer{Guard: installation.Guard{DB: c.db, Log: c.log, Store: markedStore{artifacts, c.db}, Recognize: c.recognize}}
 	return nil
 }

@@ -121,7 +121,7 @@ func compareReplicas(d template.Definition, replicas []template.Replica, hosts [
 	for _, h := range hosts {
 		n := client.CompatNode{NodeID: string(h.ID), NodeIP: h.IP, CurrentGuestVersion: guest, CurrentAgentVersion: h.Version}
 		ready := slices.ContainsFunc(replicas, func(p template.Replica) bool { return p.HostID == h.ID && p.State == template.ReplicaReady })
-		ready = ready || d.OnDemand && h.TemplateCache && h.InstanceType == d.InstanceType // it needs no replica
+		ready = ready || d.OnDemand && h.InstanceType == d.InstanceType // it needs no replica
 		switch bound := guestOn(h); {
 		case !ready && h.InstanceType == d.InstanceType && healthy(h):
 			n.CompatStatus = client.CompatMissing

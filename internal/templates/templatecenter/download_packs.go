@@ -8,20 +8,12 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
-	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 // keepOpen is how long downloads reuse the places of an image's packs.
 const keepOpen = 10 * time.Second
-
-// mayPack reports whether every template center can read images in packs.
-func (c *Center) mayPack(ctx context.Context) (bool, error) {
-	i, err := store.Read(ctx, c.db, func(tx *store.Tx) (installdb.Installation, error) { return installdb.Get(ctx, tx) })
-	return i.FinalizedStep >= installdb.StepImagePacks, err
-}
 
 // writeLayout sends a host the links to the packs of an image, or status 204 if it is not in packs.
 func (c *Center) writeLayout(w http.ResponseWriter, r *http.Request) error {

@@ -17,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -67,20 +66,6 @@ func TestImagesInPacksOnS3(t *testing.T) {
 		}
 		return paths, size
 	}
-	finalize := func(step int) {
-		r.update(func(ctx context.Context, tx *store.Tx) error {
-			_, err := tx.Exec(ctx, `UPDATE installation SET finalized_step = ?`, step)
-			return err
-		})
-	}
-
-	finalize(installdb.StepImagePacks - 1)
-	loose := r.mustBuild(r.image("loose", "1"))
-	status, _ := r.layout(loose.ArtifactID, auth.ForPeers)
-	if _, size := packs(); size > 0 || status != http.StatusNoContent {
-		t.Errorf("before the upgrade is finalized: %d bytes in packs, and status %d", size, status)
-	}
-	finalize(store.LatestStep())
 
 	base := r.mustBuild(r.image("base", string(content)))
 	first, _ := packs()
@@ -88,7 +73,7 @@ func TestImagesInPacksOnS3(t *testing.T) {
 	if _, both := packs(); both < len(content) || both > len(content)*3/2 {
 		t.Errorf("two images of %d bytes take %d", len(content), both)
 	}
-	image := r.fetch(out.ArtifactID) // as an older host does
+	image := r.fetch(out.ArtifactID) // as a host without access to the store does
 	if sum(image) != out.Ext4SHA256 {
 		t.Error("the relay sent wrong data")
 	}
@@ -134,7 +119,7 @@ func TestImagesInPacksOnS3(t *testing.T) {
 		t.Error("the image was not stored again")
 	}
 
-	for _, id := range []string{loose.ArtifactID, base.ArtifactID, out.ArtifactID} {
+	for _, id := range []string{base.ArtifactID, out.ArtifactID} {
 		r.release(id)
 		must(t, r.client.DeleteArtifact(t.Context(), id))
 	}

@@ -65,7 +65,7 @@ func (c *Center) authorize(r *http.Request, allow func(tickets) error) (none tem
 	return t.artifact, nil
 }
 
-// allowDownload accepts a host's ticket, or one for anybody. Users get the latter, and so do hosts until an upgrade is finalized.
+// allowDownload accepts a host's ticket, or one for anybody. Users get the latter.
 func (t tickets) allowDownload() error {
 	err := t.check(t.token, auth.ForHostDownload, string(t.holder.ID), t.holder.JoinedKey)
 	if errors.Is(err, fault.TokenRejected) {

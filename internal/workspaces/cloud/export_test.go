@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/lease"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
 // SimulateLoad makes every write attempt a group commit, even without concurrent writes.
@@ -78,4 +79,16 @@ func UncommittedRequest[A any](ctx context.Context, s *Store, from, tx *store.Tx
 		return err
 	}
 	return t.flush(ctx, nil)
+}
+
+// StorePlainMCP gives a run unencrypted servers, as format 3 has them.
+func (s *Store) StorePlainMCP(ctx context.Context, id workspace.RunID, servers string) error {
+	return s.transact(ctx, true, func(ctx context.Context, t *txn) error {
+		_, r, err := lockOwned(ctx, t, workspacedb.Runs, id)
+		if err != nil {
+			return err
+		}
+		r.Options.MCP = servers
+		return t.flush(ctx, nil)
+	})
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/keyring"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
@@ -31,8 +30,7 @@ func parseSealedMCP(stored string) (s workspace.Sealed, ok bool) {
 }
 
 // sealMCP returns the form in which servers are stored, given that or their plain form. Equal
-// servers give equal results, as taskKey requires. They stay plain until an upgrade is finalized,
-// because the earlier release must be able to run them.
+// servers give equal results, as taskKey requires.
 func (t *txn) sealMCP(ctx context.Context, tenant workspace.TenantID, servers string) (string, error) {
 	if servers == "" || servers == "[]" {
 		return servers, nil
@@ -40,9 +38,6 @@ func (t *txn) sealMCP(ctx context.Context, tenant workspace.TenantID, servers st
 	plain, err := t.openMCP(ctx, tenant, servers)
 	if err != nil {
 		return "", err
-	}
-	if finalized, err := installdb.Finalized(ctx, t.tx, installdb.Format4); !finalized {
-		return servers, err
 	}
 	p := mcpPurpose(tenant)
 	key, err := t.sealingKey(ctx, p)
@@ -89,14 +84,11 @@ func (s *Store) resealMCP(ctx context.Context, keys keyring.State) error {
 	scan, complete := workspacedb.RunsWithMCP(sealedMCP+keys.Current.Vault.ID()), true
 	for page := (Page{Limit: sweepPage}); ; {
 		var list List[*workspace.Run]
-		var finalized bool
 		err := s.transact(ctx, false, func(ctx context.Context, t *txn) (err error) {
-			if finalized, err = installdb.Finalized(ctx, t.tx, installdb.Format4); finalized {
-				list, err = scan(ctx, t.u, page)
-			}
+			list, err = scan(ctx, t.u, page)
 			return err
 		})
-		if err != nil || !finalized {
+		if err != nil {
 			return err
 		}
 		for _, r := range list.Items {

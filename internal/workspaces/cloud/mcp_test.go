@@ -7,7 +7,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/keyring"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/secretdb"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	ws "github.com/paddock-dev/paddock/internal/workspaces/workspace"
@@ -16,12 +15,6 @@ import (
 func TestMCPServersAreEncrypted(t *testing.T) {
 	const servers = `[{"name":"s","type":"stdio","command":"x","args":["hunter2"]}]`
 	test := func(r rig) {
-		finalize := func() {
-			r.ok(r.cloud.DB.Update(r.Context(), func(tx *store.Tx) error {
-				_, err := installdb.Finalize(r.Context(), tx)
-				return err
-			}))
-		}
 		defer func() { r.ok(r.sql(`DELETE FROM master_key`, `DELETE FROM key_history`)) }()
 		stored := func(id ws.RunID) string {
 			run := request(r, cloud.GetRun{Run: id})
@@ -32,11 +25,8 @@ func TestMCPServersAreEncrypted(t *testing.T) {
 		}
 		withServers := task(func(c *cloud.StartRun) { c.MCP = servers })
 		r.withAddedAgent()
-		r.ok(r.sql(`UPDATE installation SET format = 0`))
 		early := request(r, withServers).ID
-		r.equal(values{r.reportsWrongKey(), stored(early)}, values{false, servers}) // the earlier release must read it
-
-		finalize()
+		r.ok(r.cloud.StorePlainMCP(r.Context(), early, servers))
 		late := request(r, withServers).ID
 		r.equal(values{r.reportsWrongKey(), strings.Contains(stored(late), "hunter2"), stored(early)}, values{false, false, stored(late)})
 

@@ -22,9 +22,6 @@ func (ChangeModelRules) access() access { return accessAdmin }
 
 func (c ChangeModelRules) run(ctx context.Context, t *txn) (*workspace.Model, error) {
 	m, err := registered(ctx, t, workspacedb.Models, "model", t.caller.Tenant, c.Name)
-	if err == nil {
-		err = t.requireFinalized(ctx, "change a model's rules") // an earlier controller would ignore them
-	}
 	if err != nil {
 		return nil, err
 	}

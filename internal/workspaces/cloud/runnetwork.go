@@ -41,11 +41,6 @@ func (c *StartRun) authorizeNetwork(ctx context.Context, t *txn, text, field, fl
 	if err != nil {
 		return false, err
 	}
-	if form := netpolicy.NewForm(policy); form != "" {
-		if err := t.requireFinalized(ctx, "use "+form); err != nil {
-			return false, err
-		}
-	}
 	if err := c.checkInjection(ctx, t, policy, field); err != nil || !netpolicy.OpensPrivate(policy) {
 		return false, err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
@@ -56,26 +55,11 @@ func (c PublishRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 		return nil, err
 	}
 	o := workspace.PublishOptions{AllowCIChanges: c.AllowCIChanges, Branch: c.Branch, AllowConfidential: c.AllowConfidential}
-	if err := t.checkPublishOptions(ctx, o, r, earlier); err != nil {
+	if err := o.Check(r, earlier); err != nil {
 		return nil, err
 	}
 	a.Publish(earlier, credential.Name, o, c.NewBranch)
 	return r.Summary(), nil
-}
-
-func (t *txn) checkPublishOptions(ctx context.Context, o workspace.PublishOptions, r *workspace.Run, earlier workspace.Lineage) error {
-	if err := o.Check(r, earlier); err != nil || o.Branch == "" {
-		return err
-	}
-	return t.requireFinalized(ctx, "choose a branch") // an earlier release would push to one that exists
-}
-
-// requireFinalized returns an error while version 0.3.0 may still read the database.
-func (t *txn) requireFinalized(ctx context.Context, what string) error {
-	if finalized, err := installdb.Finalized(ctx, t.tx, installdb.Format4); finalized || err != nil {
-		return err
-	}
-	return fault.New(fault.UpgradeNotFinalized, "%s", what)
 }
 
 // chooseCommitter sets the task's committer from the credentials.

@@ -153,9 +153,6 @@ func (c PutCredential) run(ctx context.Context, t *txn) (*workspace.Credential, 
 	if err == nil {
 		err = cmp.Or(k.SetForge(c.Forge, c.AllowPush), k.SetCommitter(c.Committer))
 	}
-	if err == nil && c.Committer != "" {
-		err = t.requireFinalized(ctx, "set a committer")
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -172,8 +169,7 @@ func (c PutCredential) validate(ctx context.Context, t *txn) (*workspace.Credent
 		return workspace.NewCredential(t.newEntry(c.Name), c.Host, c.Username, c.Password.Reveal())
 	}
 	k, err := workspace.NewAppCredential(t.newEntry(c.Name), c.Host, c.Username, c.Forge, c.AppID, c.Password.Reveal())
-	// An earlier release would send the private key as a password.
-	return k, cmp.Or(err, forge.App{ID: c.AppID, Key: c.Password.Reveal()}.Check(), t.requireFinalized(ctx, "add a GitHub App"))
+	return k, cmp.Or(err, forge.App{ID: c.AppID, Key: c.Password.Reveal()}.Check())
 }
 
 // ListCredentials lists the tenant's Git credentials by name.

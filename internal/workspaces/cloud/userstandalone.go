@@ -72,7 +72,7 @@ func (c StartRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if publisher != "" {
 		earlier, err := t.lineage(ctx, r)
 		if err == nil {
-			err = t.checkPublishOptions(ctx, *c.Publish, r, earlier)
+			err = c.Publish.Check(r, earlier)
 		}
 		if err != nil {
 			return nil, err

@@ -28,8 +28,6 @@ const (
 // S3 is the object store in a bucket. Its grants are presigned URLs.
 type S3 struct {
 	blob.Store
-	// Finalized, if set, reports whether all cloud roles read staged uploads, which version 0.4.0 does not.
-	Finalized func(context.Context) (bool, error)
 	// Exclusive, if set, runs do while no other cloud role does for the same key.
 	Exclusive func(ctx context.Context, key string, do func(context.Context) error) error
 
@@ -57,14 +55,8 @@ func (s *S3) GrantUpload(ctx context.Context, key, sha256hex string, ttl time.Du
 		return none, err
 	}
 	support := s.putSupport(ctx)
-	staged := !support.Enforced
-	if staged && support.Condition && s.Finalized != nil { // 0.4.0 works with such a store, and must find the upload
-		if staged, err = s.Finalized(ctx); err != nil {
-			return none, err
-		}
-	}
 	target := key
-	if staged {
+	if !support.Enforced {
 		target += stagedSuffix
 	}
 	return s.grant(ctx, http.MethodPut, key, target, support.Headers(sum), ttl)

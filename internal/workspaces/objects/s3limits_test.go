@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -77,16 +76,5 @@ func TestAGrantNeverChangesStoredBytes(t *testing.T) {
 				t.Errorf("after the removal: %v; listed %q, left %q", err, listed, server.Files(t))
 			}
 		})
-	}
-}
-
-func TestUploadsAreNotStagedWhileAnOlderCloudRoleMayReadThem(t *testing.T) {
-	s := openS3(t, s3Config(service.S3WithLimits(t, "", service.S3Limits{IgnoresCondition: true}).S3Config))
-	for _, finalized := range []bool{false, true} {
-		s.Finalized = func(context.Context) (bool, error) { return finalized, nil }
-		g, err := s.GrantUpload(t.Context(), "setups/t/key", "", time.Hour)
-		if must(t, err); strings.Contains(g.URL, "/key?") == finalized {
-			t.Errorf("finalized %t: %s", finalized, g.URL)
-		}
 	}
 }

@@ -13,17 +13,10 @@ func TestRollback(t *testing.T) {
 	testRollback(t, cluster.NewestRelease, cluster.SQLite)
 }
 
-func TestRollbackToOlderRelease(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	for _, version := range []string{fifth, fourth} {
-		t.Run(version, func(t *testing.T) { testRollback(t, version, cluster.SQLite) })
-	}
-}
-
 func TestRollbackOnMariaDB(t *testing.T) {
 	tier.Long(t)
-	fromRollingReleases(t, func(t *testing.T, version string) { testRollback(t, version, cluster.MariaDB) })
+	t.Parallel()
+	testRollback(t, cluster.NewestRelease, cluster.MariaDB)
 }
 
 // testRollback upgrades, returns to the release, and upgrades for good. Each version uses what the
@@ -37,13 +30,10 @@ func testRollback(t *testing.T, version string, database cluster.Database) {
 	checkReleased := addFormat4(in, hooks, "released")
 
 	in.upgrade()
-	in.checkFinalized(!hasOlderSchema(version))
+	in.checkFinalized(false)
 	checkReleased()
 	in.run("tpl", "create-from-image", "--image", image, "--alias", "sized", "--writable-layer-size", "33Mi", "--memory", "128Mi", "--max-memory", "256Mi")
-	copies, checkUnfinalized := addDurable(in, "copies"), addFormat4(in, hooks, "unfinalized")
-	if version != fourth { // After an upgrade from 0.4.0, names are refused until it is finalized.
-		checkUnfinalized = inOrder(checkUnfinalized, addNames(in))
-	}
+	copies, checkUnfinalized := addDurable(in, "copies"), inOrder(addFormat4(in, hooks, "unfinalized"), addNames(in))
 	if n := countFiles(t, in.path("data", "saved-state"), "/chunks/"); n > 0 {
 		t.Errorf("%d chunks are not in packs", n)
 	}
@@ -68,12 +58,7 @@ func testRollback(t *testing.T, version string, database cluster.Database) {
 
 	in.stop()
 	in.InstallRelease(version)
-	if !hasOlderSchema(version) {
-		in.start()
-		in.checkAdopted()
-		in.run("verify")
-		in.stop()
-	} else if r := in.Try("master"); !strings.Contains(r.Stderr, "schema_unknown") {
+	if r := in.Try("master"); !strings.Contains(r.Stderr, "schema_unknown") {
 		t.Errorf("the release on a finalized database: %+v", r)
 	}
 	in.InstallCurrent()

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -17,20 +16,10 @@ import (
 // TestRollingUpgrade follows the order of docs/upgrading.md, and uses the cluster in each mix of versions.
 func TestRollingUpgrade(t *testing.T) {
 	tier.Long(t)
-	fromRollingReleases(t, func(t *testing.T, version string) { upgradeInOrder(t, version, cluster.MariaDB) })
-}
-
-// fromRollingReleases runs a test for each release that supports a rolling upgrade.
-func fromRollingReleases(t *testing.T, test func(t *testing.T, version string)) {
 	t.Parallel()
-	for _, version := range slices.Sorted(maps.Keys(rollingReleases)) {
-		t.Run(version, func(t *testing.T) { test(t, version) })
-	}
-}
-
-func upgradeInOrder(t *testing.T, version string, database cluster.Database) {
+	const version = cluster.NewestRelease
 	c := cluster.Start(t, cluster.Options{
-		Release: version, Masters: 2, Hosts: 2, Database: database, Balancer: service.HAProxy,
+		Release: version, Masters: 2, Hosts: 2, Database: cluster.MariaDB, Balancer: service.HAProxy,
 		Roles: []string{"master", "templatecenter", "cubelet", "proxy"}, Env: []string{"PADDOCK_ON_STOP=keep"},
 	})
 	defer func() { // so that their last stop cleans up
@@ -98,28 +87,13 @@ func upgradeInOrder(t *testing.T, version string, database cluster.Database) {
 	check(t, err)
 	refusedFor("master " + machine)
 	replace("master1")
-	createBehindPausedSandbox(t, c, version)
-	if version <= fifth {
-		_, listErr := c.Master.ListCommands(t.Context(), kept[0])
-		_, watchErr := c.Master.WatchCommand(t.Context(), kept[0], 2, client.WatchOptions{})
-		if faultCode(listErr) != "unsupported" || faultCode(watchErr) != "unsupported" {
-			t.Errorf("an old host should refuse to list and watch commands: %v; %v", listErr, watchErr)
-		}
-	}
+	createBehindPausedSandbox(t, c)
 	c.AddTemplate("old-center", image, "--writable-layer-size", "32Mi", "--memory", "129Mi", "--cpu", "100m")
 	replace("templatecenter")
 	c.AddTemplate("old-hosts", image, "--writable-layer-size", "32Mi", "--memory", "130Mi", "--cpu", "100m")
 	replace("proxy")
 	replace("host0")
 	refusedFor("cubelet host1")
-	if version <= fifth {
-		if r := c.Try("runtime", "list", "--everywhere"); r.Code != 0 || !strings.Contains(r.Stderr, "host1 has: its cubelet is too old") || strings.Contains(r.Stderr, "host0") {
-			t.Errorf("the list of runtimes beside an old host: %+v", r)
-		}
-		if r := c.Try("runtime", "retire", "--everywhere", "paddock-any"); !strings.Contains(r.Stderr, "upgrade_not_finalized") {
-			t.Errorf("a retirement that an old master would ignore: %+v", r)
-		}
-	}
 
 	// Saved state moves between the versions in both directions.
 	for _, from := range []string{"host1", "host0"} {
@@ -142,9 +116,8 @@ func upgradeInOrder(t *testing.T, version string, database cluster.Database) {
 	c.Must(append([]string{"sandbox", "delete", create("old-center", "host0"), create("old-hosts", "host1")}, kept...)...)
 }
 
-// createBehindPausedSandbox asks an old host for the disk space of its paused sandbox. The new masters evict that from
-// a host of 0.5.0 or later. A host of 0.4.0 keeps it, so they refuse the create.
-func createBehindPausedSandbox(t *testing.T, c *cluster.Cluster, version string) {
+// createBehindPausedSandbox asks an old host for the disk space of its paused sandbox, which the new masters must evict.
+func createBehindPausedSandbox(t *testing.T, c *cluster.Cluster) {
 	const host = "host1"
 	awaitHost := func(what string, ok func(*client.Host) bool) (h *client.Host) {
 		c.Eventually(host+" to report "+what, func() bool {
@@ -169,12 +142,10 @@ func createBehindPausedSandbox(t *testing.T, c *cluster.Cluster, version string)
 	r := c.Try("sandbox", "create", "box", "--node", host, "--disk", "48Mi")
 	s, err := c.Master.GetSandbox(t.Context(), paused)
 	check(t, err)
-	if evicts := version != fourth; s.Evicted != evicts || (r.Code == 0) != evicts || !evicts && !strings.Contains(r.Stderr, "no_capacity") {
+	if !s.Evicted || r.Code != 0 {
 		t.Fatalf("the create exited with %d: %s; the paused sandbox is %+v", r.Code, r.Stderr, s)
 	}
-	if r.Code == 0 {
-		c.Must("sandbox", "delete", strings.TrimSpace(r.Stdout))
-	}
+	c.Must("sandbox", "delete", strings.TrimSpace(r.Stdout))
 	setQuota("--reset")
 	c.Eventually("the resume", func() bool { return c.Try("sandbox", "resume", paused).Code == 0 }) // A master may still see the quota.
 	if got := c.Must("sandbox", "exec", paused, "--", "sh", "-c", sumOfFile); got != sum {
@@ -186,11 +157,8 @@ func createBehindPausedSandbox(t *testing.T, c *cluster.Cluster, version string)
 // The chart replaces the pods of all roles at once, so the masters may well be last.
 func TestMastersMayBeUpgradedLast(t *testing.T) {
 	tier.Long(t)
-	fromRollingReleases(t, upgradeMastersLast)
-}
-
-func upgradeMastersLast(t *testing.T, version string) {
-	in := newInstallation(t, cluster.Options{Release: version})
+	t.Parallel()
+	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease})
 	in.roles = cluster.SandboxRoles
 	in.start()
 	image := busybox(t)

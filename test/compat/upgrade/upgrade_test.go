@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
@@ -40,30 +39,22 @@ type release struct {
 	version    string
 	oldRuntime bool // its gVisor is the one that today's runsc bundles
 	// populate stores what only this release's test covers, and returns its check.
-	populate    func(*stored, *installation) (check func())
-	checkGuests func(*stored, *installation)
+	populate func(*stored, *installation) (check func())
 }
 
 var (
-	first  = release{"0.1.0", true, (*stored).addWorkspaceTenant, (*stored).checkGuestsAreOpen}
-	second = release{"0.2.0", true, (*stored).addTenantAndRuns, (*stored).checkNewGuestsAreClosed}
+	first  = release{"0.1.0", true, (*stored).addWorkspaceTenant}
+	second = release{"0.2.0", true, (*stored).addTenantAndRuns}
 )
 
 const (
-	// third is the last release without packs, events and reports of versions. It upgrades only with a stop.
+	// third is the last release without packs, events and reports of versions.
 	third = "0.3.0"
 	// fourth is the last release without names, eviction, direct transfers and images in packs.
 	fourth = "0.4.0"
 	// fifth is the last release without recordings, Docker's API, retirements everywhere and watched commands.
 	fifth = "0.5.0"
 )
-
-// rollingReleases are the releases whose processes may run beside today's, each with its last schema step.
-var rollingReleases = map[string]int{cluster.NewestRelease: 46, fifth: 45, fourth: 37}
-
-// hasOlderSchema reports whether today's version adds migrations to the database of a rolling release.
-// If it adds none, the upgrade has nothing to finalize, and the release can always return.
-func hasOlderSchema(version string) bool { return rollingReleases[version] < store.LatestStep() }
 
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
@@ -92,7 +83,7 @@ func upgradeRecent(t *testing.T, version string, database cluster.Database) {
 		}
 		return inOrder(addFormat4(in, hooks, "released"), checks)
 	}
-	testUpgrade(in, release{version, false, add, (*stored).checkNewGuestsAreClosed}, busybox(t))
+	testUpgrade(in, release{version, false, add}, busybox(t))
 }
 
 func TestUpgradeFromOlderReleases(t *testing.T) {
@@ -141,19 +132,18 @@ func testUpgrade(in *installation, from release, image string) {
 	})
 	in.checkAdopted()
 	in.checkFinalized(true)
-	from.checkGuests(s, in)
+	s.checkNewGuestsAreClosed(in)
 	s.use(in)
 	in.stop()
 
 	in.start("PADDOCK_ON_STOP=pause")
-	from.checkGuests(s, in)
+	s.checkNewGuestsAreClosed(in)
 	in.stop()
 	for _, line := range in.leftovers() {
 		in.t.Errorf("left behind with every sandbox paused: %s", line)
 	}
 
-	in.start("PADDOCK_OPEN_GUESTS=false", "PADDOCK_ON_STOP=kill")
-	s.checkNewGuestsAreClosed(in)
+	in.start("PADDOCK_ON_STOP=kill")
 	s.checkPausedByTheStop(in)
 	if from.oldRuntime {
 		s.retireRuntime(in)
@@ -389,22 +379,6 @@ func (s *stored) retireRuntime(in *installation) {
 
 func warnsOfOpenGuests(in *installation) bool {
 	return regexp.MustCompile(`(?i)warn.*auth\.open_guests.*PADDOCK_OPEN_GUESTS=false`).MatchString(in.log())
-}
-
-func (s *stored) checkGuestsAreOpen(in *installation) {
-	in.t.Helper()
-	if !warnsOfOpenGuests(in) {
-		in.t.Errorf("no warning about auth.open_guests in\n%s", in.log())
-	}
-	fresh := in.run("sandbox", "create", "box")
-	if got := in.shell(fresh, "echo $FROM"); got != "template" {
-		in.t.Errorf("a sandbox of the old template has FROM=%q", got)
-	}
-	got := []int{in.guestStatus(s.running, ""), in.guestStatus(fresh, ""), in.guestStatus(s.secure, s.token), in.guestStatus(s.secure, "")}
-	if want := []int{200, 200, 200, 401}; !slices.Equal(got, want) {
-		in.t.Errorf("old sandbox, new sandbox, secure sandbox with and without its token: got %v, want %v", got, want)
-	}
-	in.run("sandbox", "delete", fresh)
 }
 
 func (*stored) checkNewGuestsAreClosed(in *installation) {

@@ -271,10 +271,6 @@ func TestNothingIsEvictedUnlessAllowed(t *testing.T) {
 	stays("it is not durable, and uploads are off")
 	c.Check(c.pauseDurably(s.id))
 
-	c.sql(`UPDATE installation SET finalized_step = ?`, installdb.StepEviction-1)
-	stays("the upgrade is not finalized")
-	c.soon("upgrade", "finalize")
-
 	c.Eventually("the suspension", func() error {
 		c.sql(`UPDATE installation_location SET counter = 1 WHERE name = ?`, []byte(installdb.Host("host0")))
 		if len(c.host("host0").Warnings) == 0 {

@@ -3,14 +3,11 @@ package rules
 import (
 	"bytes"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/test/portable/rig"
 )
 
@@ -18,7 +15,6 @@ func TestIdleSandbox(t *testing.T) {
 	c := newCluster(t)
 	id := c.createOnFirst(rig.Template, "--idle-pause", "100ms")
 	c.shell(id, "echo intact >/root/other; echo memory >/dev/shm/file", "")
-	earlierProxyIsRejected(c, id)
 	drainWhileIdle(c, id)
 	damageWhileIdle(c, id)
 }
@@ -39,17 +35,6 @@ func (c *cluster) awaitIdle(id, host string) (s *client.Sandbox) {
 		return nil
 	})
 	return s
-}
-
-// A proxy of 0.3.0 would bypass the host, which would then pause the sandbox during a request.
-func earlierProxyIsRejected(c *cluster, id string) {
-	proxy := roleapi.NewHostClient(c.URL, rig.HostToken)
-	_, err := proxy.Route(c.t.Context(), id)
-	c.Check(err)
-	err = proxy.Call(c.t.Context(), http.MethodGet, roleapi.PathRoute+"?sandbox_id="+id, nil, new(roleapi.RouteAnswer))
-	if fault.Of(err) != fault.Unsupported {
-		c.t.Errorf("the lookup of an earlier proxy: %v", err)
-	}
 }
 
 // Each wake-up would abort the move, so calls must wait for it.

@@ -92,8 +92,7 @@ func TestPausedSandboxReservesWhatItSaved(t *testing.T) {
 	c.Must("host", "drain", "host0", "--move", "--wait")
 	c.awaitHost("host1", "three sleepers", func(h *client.Host) bool { return h.Allocated.DiskBytes > 0 && h.Allocated.DiskBytes < 256*mib })
 
-	c.sql(`INSERT INTO upgraded_from (format) VALUES (4)`)
-	c.Master.Start()
+	c.Master.Start("PADDOCK_PAUSED_DISK=full")
 	c.awaitHost("host1", "whole disks", func(h *client.Host) bool { return h.Allocated.DiskBytes == 3<<30 && h.WakeRoomBytes == 0 })
 	c.Master.Start("PADDOCK_PAUSED_DISK=saved")
 	c.awaitHost("host1", "the saved bytes", func(h *client.Host) bool { return h.Allocated.DiskBytes < 256*mib })

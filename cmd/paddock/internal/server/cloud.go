@@ -16,7 +16,6 @@ import (
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/installation"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -25,7 +24,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/tenant"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud/signals"
@@ -173,10 +171,6 @@ func (p *process) openObjects(s *cloud.Store, mux *http.ServeMux, web net.Listen
 		bucket, err := objects.NewS3(p.cfg.ArtifactStore.S3)
 		if err != nil {
 			return err
-		}
-		bucket.Finalized = func(ctx context.Context) (bool, error) {
-			own, err := installation.Get(ctx, s.DB)
-			return own.FinalizedStep >= installdb.StepCounters, err // the first that version 0.4.0 lacks
 		}
 		bucket.Exclusive = func(ctx context.Context, key string, do func(context.Context) error) error {
 			// SQLite keeps a file for each name, so the keys share a few.

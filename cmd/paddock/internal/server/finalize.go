@@ -6,6 +6,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/recovery"
+	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
@@ -21,7 +22,7 @@ func (p *process) finalizeIfAlone(ctx context.Context, db *store.Store) error {
 		}
 		others, err := installdb.Processes(ctx, tx)
 		if err != nil || slices.ContainsFunc(others, func(o installdb.Process) bool {
-			return o.Role != "up" && recovery.IsEarlier(o.Version, p.version) && tx.Now.Sub(o.HeardAt) <= recovery.ProcessStaleAfter
+			return o.Role != "up" && roleapi.IsEarlier(o.Version, p.version) && tx.Now.Sub(o.HeardAt) <= recovery.ProcessStaleAfter
 		}) {
 			return false, err
 		}

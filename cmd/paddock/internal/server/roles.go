@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
@@ -25,7 +24,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/frontends/cubecli"
 	"github.com/paddock-dev/paddock/internal/keyring"
 	"github.com/paddock-dev/paddock/internal/master"
-	"github.com/paddock-dev/paddock/internal/master/egress"
+	"github.com/paddock-dev/paddock/internal/master/recovery"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
@@ -262,9 +261,6 @@ func (p *process) open(ctx context.Context, roles []string) error {
 	if err := p.openTLS(roles); err != nil {
 		return err
 	}
-	if err := p.refuseOldMaster(ctx, roles); err != nil {
-		return err
-	}
 	if l := listeners["proxy"]; l != nil {
 		p.proxyAddr = l.Addr().String()
 	}
@@ -321,7 +317,7 @@ func (p *process) store(ctx context.Context) (_ *store.Store, err error) {
 		}
 		o := store.OptionsOf(p.cfg.Database, p.log)
 		o.FreeSpace, o.Replica = p.makeRoom, true
-		o.BeforeMigrations = p.refuseOldRoles
+		o.BeforeMigrations = recovery.CheckRunningRoles
 		p.db, err = store.Open(ctx, o)
 	}
 	return p.db, err
@@ -337,11 +333,9 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 			return err
 		}
 	}
-	if err := p.resolveOpenGuests(ctx, db); err != nil {
-		return err
-	}
-	if p.cfg.Master.DomainFilter, err = egress.ResolveFilter(ctx, db, p.cfg.Master.DomainFilter); err != nil {
-		return err
+	if p.cfg.Auth.GuestsOpen() {
+		p.log.WarnContext(ctx, "auth.open_guests is on: anyone who reaches the proxy and knows a sandbox's id is root in it. "+
+			"To turn it off, set auth.open_guests: false or PADDOCK_OPEN_GUESTS=false")
 	}
 	ready := p.readyIf("master", db.Reachable)
 	d := master.Deps{Config: p.cfg, Version: p.version, Readiness: ready, Keys: p.encryptionKeys, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
@@ -351,6 +345,9 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 	}
 	m, err := master.New(d)
 	if err != nil {
+		return err
+	}
+	if err := m.Prepare(ctx); err != nil {
 		return err
 	}
 	if p.cfg.Master.SchedulerConfig != "" {
@@ -367,24 +364,6 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 	public := serve.Balancers(p.cfg.TrustedNetworks()).WithClientAddress(serve.KeepAlive(ready, ready.Wrap(front)))
 	p.parts = append(p.parts, serve.Named{Name: "master", Service: m}, serve.Named{Name: "master.http", Service: serve.HTTPOn(listeners["master"], p.log, public)},
 		serve.Named{Name: "master.forward", Service: front})
-	return nil
-}
-
-// resolveOpenGuests replaces auth.open_guests: auto with the value that this database
-// calls for, and warns if guests are open.
-func (p *process) resolveOpenGuests(ctx context.Context, db *store.Store) error {
-	reason := "it is set in the configuration"
-	if p.cfg.Auth.GuestsAuto() {
-		upgraded, err := db.UpgradedFrom(ctx, 1)
-		if err != nil {
-			return err
-		}
-		p.cfg.Auth.OpenGuests, reason = strconv.FormatBool(upgraded), "this installation was upgraded from a release whose guests needed no token"
-	}
-	if p.cfg.Auth.GuestsOpen() {
-		p.log.WarnContext(ctx, "auth.open_guests is on: anyone who reaches the proxy and knows a sandbox's id is root in it. "+
-			"To turn it off, set auth.open_guests: false or PADDOCK_OPEN_GUESTS=false", slog.String("reason", reason))
-	}
 	return nil
 }
 
@@ -432,7 +411,6 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 	}
 	c, err := cubelet.Open(ctx, cubelet.Deps{
 		Config: p.cfg, TLS: p.hostKeys, NotifyRejected: refused, Log: p.log.With("role", "cubelet"), Metrics: p.metrics, Version: p.version, GRPCPort: port,
-		WithMaster: p.db != nil, // only `paddock up` has both a cubelet and a database
 	})
 	if err != nil {
 		return err

@@ -13,7 +13,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
-	"github.com/paddock-dev/paddock/internal/store"
 )
 
 // lastReportTimeout bounds the delay of a stop. Without that report, the process's record times out.
@@ -46,9 +45,8 @@ func (p *process) reportVersion(role string) {
 	}
 	part := serve.Named{Name: "version", Service: serve.Func(func(ctx context.Context) error {
 		for ctx.Err() == nil {
-			// Only an old master lacks the route. It was not running yet when this process started.
-			if err := report(ctx, roleapi.ProcessInterval); p.db == nil && errors.Is(err, fault.NotFound) {
-				return roleapi.RefuseOldRelease("the master at " + p.cfg.Master.Addr)
+			if err := report(ctx, roleapi.ProcessInterval); errors.Is(err, fault.OlderVersionRunning) {
+				return err
 			}
 			_ = backoff.Sleep(ctx, roleapi.ProcessInterval) // The loop notices the end of ctx.
 		}
@@ -57,26 +55,4 @@ func (p *process) reportVersion(role string) {
 		return nil
 	})}
 	p.parts = append([]serve.Named{part}, p.parts...) // first, so that it stops last
-}
-
-// refuseOldRoles keeps a role with a database from starting while a role of 0.3.0 or earlier uses that database.
-func (p *process) refuseOldRoles(ctx context.Context, db *store.Store, appliedSteps int) error {
-	center := roleapi.NewCenterClient(p.cfg.Master.TemplateCenterAddr, p.cfg.Auth.CallbackToken.Reveal()).WithTLS(p.controlKeys.ClientTLS())
-	defer center.HTTP.CloseIdleConnections()
-	return recovery.OldRoles{Center: center, SweepInterval: p.cfg.Master.SweepInterval, Log: p.log}.Refuse(ctx, db, appliedSteps)
-}
-
-// refuseOldMaster keeps a role without a database from starting while its master runs 0.3.0 or earlier.
-// A cubelet has not touched its sandboxes at this point, so the old cubelet can be started again.
-func (p *process) refuseOldMaster(ctx context.Context, roles []string) error {
-	keys := p.controlKeys
-	switch roles[0] {
-	case "master", "templatecenter", "cloud": // This includes `paddock up`, whose first role is the master.
-		return nil
-	case "cubelet":
-		keys = p.hostKeys
-	}
-	master := roleapi.NewHostClient(p.cfg.Master.Addr, p.cfg.Auth.HostToken.Reveal()).WithTLS(keys.ClientTLS())
-	defer master.HTTP.CloseIdleConnections()
-	return master.CheckRelease(ctx)
 }
