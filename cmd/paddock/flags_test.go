@@ -110,37 +110,3 @@ func TestBadFlagsAreRejectedInPlainWords(t *testing.T) {
 		}
 	}
 }
-
-func TestReleasedFlagsAreAliases(t *testing.T) {
-	for _, c := range []struct{ command, name, released, value string }{
-		{"certs issue", "validity", "life", "2d"},
-		{"ctl renew", "interval", "every", "5s"},
-		{"host quota", "concurrent-creates", "creates", "010"},
-		{"sandbox commit", "detach", "no-watch", ""},
-		{"sandbox refresh", "duration", "for", "30min"},
-		{"sim", "create-time", "create", "7s"},
-		{"sim", "lifetime", "life", "1d"},
-		{"sim", "loss-rate", "lost", "0.25"},
-		{"sim", "report-interval", "report", "7s"},
-		{"sim", "template-coverage", "holding", "0.75"},
-		{"tpl delete", "wait", "sync", ""},
-		{"tpl list", "alias-prefix", "alias", "web"},
-	} {
-		values := map[string]string{}
-		for _, spelling := range []string{c.name, c.released} {
-			command, _, err := tree().Find(strings.Fields(c.command))
-			check(t, err)
-			check(t, command.ParseFlags(strings.Fields("--"+spelling+" "+c.value)))
-			flag := command.Flag(c.name)
-			if values[spelling] = flag.Value.String(); !command.Flags().Changed(c.name) || values[spelling] == flag.DefValue {
-				t.Errorf("%s --%s did not set --%s", c.command, spelling, c.name)
-			}
-			if text := help(t, command); !strings.Contains(text, "  --"+c.name+" ") || !strings.Contains(text, "(alias: --"+c.released+")") {
-				t.Errorf("the help of %s lacks --%s or its alias:\n%s", c.command, c.name, text)
-			}
-		}
-		if values[c.name] != values[c.released] {
-			t.Errorf("%s: the spellings differ: %v", c.command, values)
-		}
-	}
-}

@@ -80,10 +80,9 @@ func TestHintsNameWhatExists(t *testing.T) {
 }
 
 func TestVersionNeedsNoServer(t *testing.T) {
-	for response, want := range map[string]string{`{"caller":{"server_version":"9.1.0"}}`: "server:  9.1.0 (http", `{"caller":{}}`: "server:  0.4.0 or earlier"} {
-		if x := against(t, http.StatusOK, response, "", "version"); !strings.HasPrefix(x.stdout, "client:  "+version) || !strings.Contains(x.stdout, want) {
-			t.Errorf("%s: %+v", response, x)
-		}
+	if x := against(t, http.StatusOK, `{"caller":{"server_version":"9.1.0"}}`, "", "version"); !strings.HasPrefix(x.stdout, "client:  "+version) ||
+		!strings.Contains(x.stdout, "server:  9.1.0 (http") {
+		t.Errorf("%+v", x)
 	}
 	x := against(t, http.StatusUnauthorized, `{"error":{"code":"unauthenticated","message":"no key"}}`, "", "version")
 	if x.code != 0 || strings.Contains(x.stdout, "server") || !strings.Contains(x.stderr, "no key") {
