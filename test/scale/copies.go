@@ -1,11 +1,11 @@
 package scale
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -26,23 +26,24 @@ import (
 // sealingPurpose is part of the stored format.
 const sealingPurpose = "saved state"
 
-// manifestWriter takes the manifest of an upload and stops it there, which skips the protocol that would take
+// manifestWriter takes the references and the manifest of an upload and stops it there, which skips the protocol that would take
 // minutes for so many copies.
 type manifestWriter struct {
 	blob.Store
-	path string
+	dir string
 }
 
 var errWritten = errors.New("the manifest is written")
 
-func (w manifestWriter) Set(_ context.Context, key string, manifest []byte) error {
-	if !strings.HasSuffix(key, chunks.ManifestSuffix) {
-		return nil
+func (w manifestWriter) Set(_ context.Context, key string, content []byte) error {
+	path := filepath.Join(w.dir, key)
+	switch filepath.Ext(key) {
+	case ".refs":
+		return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600))
+	case chunks.ManifestSuffix:
+		return cmp.Or(os.WriteFile(path, content, 0o600), errWritten)
 	}
-	if err := os.WriteFile(w.path, manifest, 0o600); err != nil {
-		return err
-	}
-	return errWritten
+	return nil
 }
 
 func (manifestWriter) Sync(...string) error { return nil }
@@ -80,7 +81,7 @@ func (in *Installation) writeCopies(ctx context.Context, dir string) error {
 			return err
 		}
 		name := ID("copy-", i)
-		to := chunks.New(manifestWriter{path: filepath.Join(dir, name+chunks.ManifestSuffix)}, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable})
+		to := chunks.New(manifestWriter{dir: dir}, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable})
 		if _, err := to.PutPacked(ctx, keys[TenantOf(i)], chunks.Packed{Sealed: chunks.Sealed{Name: name, Metadata: metadata}, Family: name}, nil, chunks.Source{}); !errors.Is(err, errWritten) {
 			return err
 		}
