@@ -54,10 +54,6 @@ func CheckCreate(ctx context.Context, tx *store.Tx, r client.SandboxCreateReques
 // CheckBuild is CheckCreate for the settings of a template, with which its build already runs a
 // trial sandbox.
 func CheckBuild(ctx context.Context, tx *store.Tx, r client.FromImageRequest) error {
-	policy := r.Network
-	if r.Build != nil {
-		policy = netpolicy.Merge(policy, r.Build.Network)
-	}
 	switch p := auth.PrincipalOf(ctx); {
 	case p.IsOperator():
 		return nil

@@ -63,6 +63,7 @@ func TestSharingSurvivesAMove(t *testing.T) {
 	}
 	b.mustHaveHeap(box, sum)
 	b.mustRead(b.create(tenantRequest("a", snapshots[0])).GetSandboxId(), "/root/file", text)
+	a.delete(box)
 }
 
 // watchedS3 counts the bytes of packs, by who transfers them.
