@@ -67,6 +67,10 @@ func Long(tb testing.TB) {
 	}
 }
 
+// Full reports whether the tests run whole, as they must for a release or a change of pins (TEST_FULL=1).
+// Otherwise a slow test may check a sample, which it chooses with [Seed].
+func Full() bool { return os.Getenv("TEST_FULL") == "1" }
+
 // Size returns the number of seeds, rounds or items for the current tier.
 func Size(inTest, inSlice, inLong int) int {
 	return []int{normal: inTest, slice: inSlice, long: inLong}[current]
