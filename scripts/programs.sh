@@ -70,34 +70,27 @@ provide_programs() {
 	provide_balancers
 }
 
-# provide_runtime [bundled]: builds gVisor into bin/runsc, once for each version of its sources.
-# With "bundled", the program also contains the old runtime. It then keeps that in later builds,
-# because a data directory may depend on it.
+# provide_runtime [old]: builds gVisor into bin/runsc, or that of 0.1.0 and 0.2.0 into bin/runsc-old, once for each version of its sources.
 provide_runtime() {
-	local runsc=$ROOT/bin/runsc pin variant=(unbundled)
+	local runsc=$ROOT/bin/runsc${1:+-old} pin
 	pin=$(runsc_stamp "$ROOT")
-	if [[ -x $runsc && $(cat "$runsc.stamp" 2>/dev/null) = "$pin" ]]; then
-		[ "${1:-}" = bundled ] && ! has_old_runtime || return 0
-	fi
-	if [ "${1:-}" = bundled ] || has_old_runtime; then variant=(); fi
+	[[ ! -x $runsc || $(cat "$runsc.stamp" 2>/dev/null) != "$pin" ]] || return 0
 	mkdir -p "$ROOT/bin"
-	quiet "gVisor" "$ROOT/scripts/runsc.sh" "${variant[@]}" "$runsc.new"
+	quiet "gVisor" "$ROOT/scripts/runsc.sh" "$@" "$runsc.new"
 	rm -f "$runsc.stamp" # it may be a link to another checkout's
 	mv -f "$runsc.new" "$runsc"
 	echo "$pin" >"$runsc.stamp"
 }
 
-has_old_runtime() { "$ROOT/bin/runsc" --version 2>/dev/null | grep '^bundled: .' >/dev/null; }
-
-# provide_runtime_of_data adds the old runtime to bin/runsc if the data directory has sandboxes or saved memory
+# provide_runtime_of_data builds bin/runsc-old if the data directory has sandboxes or saved memory
 # that need it. It asks bin/paddock, which lists no runtimes on a machine where Paddock has never run.
 provide_runtime_of_data() {
 	local version listed
 	version=paddock-$(awk '$1 == "gvisor.dev/gvisor" { print $2 }' "$ROOT/tools/runsc/previous/go.mod")
 	listed=$("$ROOT/bin/paddock" runtime list 2>/dev/null) || return 0
-	[[ $listed =~ $version\ +missing ]] && ! has_old_runtime || return 0
+	[[ $listed =~ $version\ +missing ]] || return 0
 	say "the data directory has sandboxes or snapshots from 0.1.0 or 0.2.0, so their gVisor is built too"
-	provide_runtime bundled
+	provide_runtime old
 }
 
 # provide_console_modules only warns if Node or npm's registry is out of reach, because Paddock works without its web console.

@@ -8,11 +8,6 @@
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# is_current_gvisor TREE: succeeds if bin/runsc was built from the same revision and patches as that release's.
-is_current_gvisor() {
-	diff -r "$1/tools/runsc" "$ROOT/tools/runsc" >/dev/null 2>&1 && [ "$(runsc_stamp "$ROOT")" = "$(cat "$ROOT/bin/runsc.stamp" 2>/dev/null)" ]
-}
-
 # release VERSION COMMIT DIR PROGRAM...: builds the programs that DIR lacks.
 release() {
 	local name=$1 commit=$2 out=$3 tree=$work/$1 program
@@ -27,11 +22,7 @@ release() {
 		if [ "$program" != runsc ]; then
 			quiet "$program of release $name" env -C "$tree" CGO_ENABLED=0 GOFLAGS="$COMPILE_FLAGS -mod=readonly" \
 				go build -ldflags "-s -w -X main.version=$name" -o bin/ "./cmd/$program"
-		elif is_current_gvisor "$tree"; then
-			cp "$ROOT/bin/runsc" "$tree/bin/"
 		else
-			# With the same modules and the same Go, most of gVisor's packages come from the build cache.
-			! cmp -s "$tree/tools/runsc/go.sum" "$ROOT/tools/runsc/go.sum" || cp "$ROOT/tools/runsc/go.mod" "$tree/tools/runsc/"
 			old_go quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
 		fi
 		mv -f "$tree/bin/$program" "$out/$program.new" # a move between file systems is not atomic

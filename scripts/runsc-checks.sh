@@ -28,9 +28,7 @@ try_revision() {
 		grep '^error: \(patch failed\|.*: No such file\|.*: already exists\)' "$work/log" || cat "$work/log"
 	done
 	[ $failed = 0 ] || die "$failed patches do not apply to $(pinned Version): see docs/gvisor.md"
-	patched_module "$work/current"
-	: >gvisor/runsc/bundled.gz
-	compile "$work/runsc"
+	build_current "$work/runsc"
 	say "all patches apply, and runsc builds"
 }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds and edits the pinned gVisor with the patches of tools/runsc/patches: see docs/gvisor.md.
 #   runsc.sh /PATH            builds runsc into that file; SPEEDUPS=off leaves out the speed patches
-#   runsc.sh unbundled /PATH  does the same without the old runtime, which only the memory of 0.1.0 and 0.2.0 needs
+#   runsc.sh old /PATH        builds the runsc of tools/runsc/previous, which only the memory of 0.1.0 and 0.2.0 needs
 #   runsc.sh open DIR         creates a Git repository with upstream's tree and one commit for each patch
 #   runsc.sh export DIR       replaces the patches by that repository's commits
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -12,7 +12,6 @@ export CGO_ENABLED=0 GOFLAGS="$COMPILE_FLAGS -mod=readonly"
 # The user's settings must not change a patch.
 export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1
 unset GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE
-bundled= # the version of the old runtime, once it is built
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -80,28 +79,22 @@ patched_module() {
 	[ ! -d gvisor/precompile ] || precompile_filters
 }
 
-# compile FILE [LINKER-FLAGS]
+# compile FILE
 compile() {
 	# The version names the format of memory images, and tells the cubelet that this build enforces limits.
-	go build -trimpath -buildvcs=false -o "$1" -ldflags "-s -w -X $module/runsc/version.version=paddock-$(pinned Version) ${2:-}" $module/runsc
+	go build -trimpath -buildvcs=false -o "$1" -ldflags "-s -w -X $module/runsc/version.version=paddock-$(pinned Version) -X $module/runsc/cli.packageVersion=${PACKAGE_VERSION:-}" $module/runsc
 }
 
-# build_previous compiles the old runtime, for build_current to embed.
-build_previous() {
+build_old() {
 	local pin=$pin/previous
-	patched_module "$work/previous"
+	patched_module "$work/old"
 	: >gvisor/runsc/checkpointgofer/checkpointgofer.bin # a large prebuilt program, for images in Google Cloud Storage
-	compile "$work/bundled"
-	gzip --no-name "$work/bundled"
-	bundled=paddock-$(pinned Version)
+	compile "$1"
 }
 
-# build_current FILE: embeds the old runtime if build_previous has run.
 build_current() {
-	gvisor_go patched_module "$work/current"
-	touch "$work/bundled.gz"
-	mv "$work/bundled.gz" gvisor/runsc/
-	gvisor_go compile "$1" "-X $module/runsc/cli.bundledVersion=$bundled -X $module/runsc/cli.packageVersion=${PACKAGE_VERSION:-}"
+	patched_module "$work/current"
+	compile "$1"
 }
 
 [ "${BASH_SOURCE[0]}" = "$0" ] || return 0 # runsc-checks.sh sources this file for its functions
@@ -109,10 +102,7 @@ build_current() {
 case $#:${1:-}:${2:-} in
 2:open:*) gvisor_go open_tree "$2" ;;
 2:export:*) export_tree "$2" ;;
-2:unbundled:/*) build_current "$2" ;;
-1:/*)
-	old_go build_previous
-	build_current "$1"
-	;;
-*) die "usage: runsc.sh [unbundled] /PATH | open DIR | export DIR" ;;
+2:old:/*) old_go build_old "$2" ;;
+1:/*) gvisor_go build_current "$1" ;;
+*) die "usage: runsc.sh [old] /PATH | open DIR | export DIR" ;;
 esac

@@ -8,7 +8,7 @@ ARCH=${ARCH:-$native}
 [[ $ARCH = amd64 || $ARCH = arm64 ]] || die "ARCH is '$ARCH': use amd64 or arm64"
 export VERSION ARCH
 console=$ROOT/internal/frontends/console/dist/app
-programs=(paddock paddock-guest paddock-vminit runsc)
+programs=(paddock paddock-guest paddock-vminit runsc runsc-old)
 
 # build_programs DIR
 build_programs() {
@@ -16,6 +16,7 @@ build_programs() {
 	quiet "paddock for $ARCH" env -C "$ROOT" CGO_ENABLED=0 GOOS=linux GOARCH="$ARCH" \
 		go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o "$1/" ./cmd/paddock ./cmd/paddock-guest ./cmd/paddock-vminit
 	quiet "gVisor for $ARCH" env GOOS=linux GOARCH="$ARCH" PACKAGE_VERSION="$VERSION" "$ROOT/scripts/runsc.sh" "$1/runsc"
+	quiet "the old gVisor for $ARCH" env GOOS=linux GOARCH="$ARCH" "$ROOT/scripts/runsc.sh" old "$1/runsc-old"
 }
 
 # modules DIR PACKAGE...: prints the path, version and directory of each module that the packages link.
@@ -45,7 +46,7 @@ notices() {
 	cat <<-EOF
 		Paddock's programs contain the following software.
 
-		runsc is a modified build of gVisor (gvisor.dev/gvisor, Apache License 2.0). The changes
+		runsc and runsc-old are modified builds of gVisor (gvisor.dev/gvisor, Apache License 2.0). The changes
 		are in tools/runsc and scripts/runsc.sh of Paddock's source.
 	EOF
 	licences "$list"

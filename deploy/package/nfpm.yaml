@@ -26,6 +26,7 @@ contents:
   - {src: ../../libexec/paddock/paddock-guest, dst: /usr/lib/paddock/paddock-guest, type: symlink, packager: rpm, file_info: {mode: 0777}}
   - {src: ../../libexec/paddock/paddock-vminit, dst: /usr/lib/paddock/paddock-vminit, type: symlink, packager: rpm, file_info: {mode: 0777}}
   - {src: ../../libexec/paddock/runsc, dst: /usr/lib/paddock/runsc, type: symlink, packager: rpm, file_info: {mode: 0777}}
+  - {src: ../../libexec/paddock/runsc-old, dst: /usr/lib/paddock/runsc-old, type: symlink, packager: rpm, file_info: {mode: 0777}}
   - {src: ../lib/paddock/paddock, dst: /usr/bin/paddock, type: symlink, file_info: {mode: 0777}}
   - {dst: /usr/share/doc/paddock, type: dir}
   - {src: staged/LICENSE, dst: /usr/share/doc/paddock/LICENSE}

@@ -14,9 +14,9 @@ const withPrograms = `. scripts/lib.sh; . scripts/programs.sh; `
 
 // fakeGVisorBuild stands in for scripts/runsc.sh, which takes minutes. It records each build in the file builds.
 const fakeGVisorBuild = `#!/bin/sh
-if [ "$1" = unbundled ]; then kind=unbundled old=; shift; else kind=bundled old=paddock-v0.0.0-20260905035102-160fafc42237; fi
+if [ "$1" = old ]; then kind=old; shift; else kind=current; fi
 echo $kind >>builds
-printf '#!/bin/sh\necho runsc version paddock-new\necho "bundled: %s"\n' "$old" >"$1"
+printf '#!/bin/sh\necho runsc version paddock-new\n' >"$1"
 chmod +x "$1"
 `
 
@@ -35,20 +35,15 @@ func TestOldRuntimeIsBuiltOnlyForDataThatNeedsIt(t *testing.T) {
 		}
 	}
 
-	build("unbundled")
+	build("current")
 	write(t, c.path("data/cubelet/snapshots/.keep"), "")
 	write(t, c.path("data/cubelet/sandboxes/.keep"), "")
 	write(t, c.path("data/cubelet/evictions"), "paddock-new\n")
-	build("unbundled")
+	build("current")
 
 	write(t, c.path("data/cubelet/evictions"), "VERSION_MISSING\n") // the memory of 0.1.0
-	build("unbundled", "bundled")
-	build("unbundled", "bundled")
-
-	// The next version keeps the old runtime, although the build may not be told about that data directory.
-	must(t, os.RemoveAll(c.path("data")))
-	write(t, c.path("tools/runsc/new.patch"), "a change")
-	build("unbundled", "bundled", "bundled")
+	build("current", "old")
+	build("current", "old")
 }
 
 func TestGoWithKnownFlawsIsRefused(t *testing.T) {

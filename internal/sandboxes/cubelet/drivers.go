@@ -66,9 +66,6 @@ func openRunsc(env *environment, dir string) (runtime.Driver, error) {
 		env.log.Warn("failed to keep a copy of runsc, which saved memory needs after an upgrade; the next start retries",
 			slog.String("error", err.Error()))
 	}
-	if err := requireOldRuntime(env.cfg, d); err != nil {
-		return nil, err
-	}
 	return d, nil
 }
 

@@ -29,7 +29,6 @@ import (
 const (
 	runtimeInstalled = "installed"
 	runtimeKept      = "kept"
-	runtimeBundled   = "bundled"
 	runtimeMissing   = "missing"
 	runtimeRetired   = "retired" // for the whole installation
 )
@@ -70,9 +69,6 @@ func Runtimes(cfg config.Config) ([]*Runtime, error) {
 		of(version).State = runtimeKept
 	}
 	build := runsc.Describe(cfg.Cubelet.Runsc)
-	if version := runtimeStore(dir).Bundled(build); version != "" {
-		of(version).State = runtimeBundled
-	}
 	for _, version := range runtimeStore(dir).Banned() {
 		of(version).State = runtimeRetired
 	}
@@ -117,25 +113,6 @@ func Runtimes(cfg config.Config) ([]*Runtime, error) {
 		}
 	}
 	return slices.SortedFunc(maps.Values(all), func(a, b *Runtime) int { return cmp.Compare(a.Version, b.Version) }), nil
-}
-
-// requireOldRuntime refuses to start with a runsc that was built without the runtime of 0.1.0 and 0.2.0, if this
-// host has sandboxes or saved memory that need it. Only a build in a clone leaves that runtime out.
-func requireOldRuntime(cfg config.Config, d *runsc.Driver) error {
-	if !d.LacksFirstVersion() {
-		return nil
-	}
-	// If the host's state cannot be read, the start reports that later, or works around it.
-	all, _ := Runtimes(cfg)
-	if !slices.ContainsFunc(all, func(r *Runtime) bool { return r.Version == runsc.FirstVersion }) {
-		return nil
-	}
-	return &fault.Error{
-		Code: fault.ToolMissing,
-		Message: fmt.Sprintf("sandboxes or snapshots in %s need the gVisor of releases 0.1.0 and 0.2.0, and %s was built without it",
-			cfg.DataDir, cfg.Cubelet.Runsc),
-		Remedy: "in the clone, run `scripts/setup.sh old-runtime`, and then start Paddock again",
-	}
 }
 
 // InstallRuntime stores a version of runsc that a master sends.

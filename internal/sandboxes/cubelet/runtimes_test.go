@@ -1,57 +1,39 @@
 package cubelet_test
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
-	"strings"
-	"syscall"
+	"slices"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 )
 
-// reportingBundled returns a program that runs gVisor, but says that it contains the given old runtime, or none.
-// The test then does not depend on how the checkout's runsc was built.
-func reportingBundled(t *testing.T, gvisor, version string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "runsc")
-	script := "#!/bin/sh\n" +
-		`[ "$1" = --version ] || exec ` + gvisor + ` "$@"` + "\n" +
-		gvisor + " --version | sed 's/^bundled: .*/bundled: " + version + "/'\n"
-	// A child that a parallel test forks now would keep the file open, and running it would fail with ETXTBSY.
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-	check(t, os.WriteFile(path, []byte(script), 0o755))
-	return path
-}
-
-func TestAHostThatNeedsTheOldRuntimeDoesNotStartWithoutIt(t *testing.T) {
+func TestTheOldRuntimeIsKeptUntilItIsRetired(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	without, with := reportingBundled(t, f.cfg.Cubelet.Runsc, ""), reportingBundled(t, f.cfg.Cubelet.Runsc, runsc.FirstVersion)
-	f.cfg.Cubelet.Runsc = without
-	f.open().stop()
-
-	// Release 0.1.0 recorded no version with its memory.
-	check(t, statestore.RecordEviction(filepath.Join(f.cfg.DataDir, "cubelet"), savedstate.State{WithMemory: true, Runtime: "VERSION_MISSING"}))
-	_, err := cubelet.Open(t.Context(), deps(f.cfg))
-	if !errors.Is(err, fault.ToolMissing) {
-		t.Fatalf("got %v, want tool_missing", err)
+	programs := t.TempDir()
+	check(t, os.Symlink(f.cfg.Cubelet.Runsc, filepath.Join(programs, "runsc")))
+	f.cfg.Cubelet.Runsc = filepath.Join(programs, "runsc")
+	keptAfterAStart := func() bool {
+		f.open().stop()
+		all, err := cubelet.Runtimes(f.cfg)
+		check(t, err)
+		return slices.ContainsFunc(all, func(r *cubelet.Runtime) bool { return r.Version == runsc.FirstVersion && r.State == "kept" })
 	}
-	if remedy := fault.Describe(err).Remedy; !strings.Contains(remedy, "scripts/setup.sh old-runtime") {
-		t.Errorf("the remedy %q lacks the command that builds the runtime", remedy)
+	if keptAfterAStart() {
+		t.Error("a host without the file has the old runtime")
 	}
 
-	f.cfg.Cubelet.Runsc = with
-	f.open().stop()
+	check(t, os.WriteFile(filepath.Join(programs, "runsc-old"), []byte("a program"), 0o755))
+	if !keptAfterAStart() {
+		t.Fatal("the host has not copied the old runtime")
+	}
 
-	_, err = cubelet.RetireRuntime(f.cfg, runsc.FirstVersion, true)
+	_, err := cubelet.RetireRuntime(f.cfg, runsc.FirstVersion, false)
 	check(t, err)
-	f.cfg.Cubelet.Runsc = without
-	f.open().stop()
+	if keptAfterAStart() {
+		t.Error("a start has brought the retired runtime back")
+	}
 }

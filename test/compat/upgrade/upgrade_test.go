@@ -363,8 +363,8 @@ func (s *stored) retireRuntime(in *installation) {
 			in.t.Errorf("no row %q in:\n%s", row, list)
 		}
 	}
-	listed(version, "bundled", s.running, "running")
-	listed(version, "bundled", s.snapshot, "snapshot")
+	listed(version, "kept", s.running, "running")
+	listed(version, "kept", s.snapshot, "snapshot")
 	listed("installed", s.pausedWithFiles, "paused")
 	in.run("sandbox", "pause", s.running, s.secure)
 	in.run("runtime", "retire", "--force", version)

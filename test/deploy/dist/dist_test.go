@@ -74,7 +74,7 @@ func TestTheSBOMListsWhatIsShipped(t *testing.T) {
 		}
 	}
 	if strings.Count(listed, "\ngvisor.dev/gvisor v") != 2 {
-		t.Error("the SBOM must list the pinned and the bundled gVisor")
+		t.Error("the SBOM must list the pinned and the old gVisor")
 	}
 	if strings.Contains(listed, "\neslint ") {
 		t.Error("the SBOM lists development tools")
@@ -107,7 +107,7 @@ func needArm64(t *testing.T) {
 func TestArm64IsCrossCompiled(t *testing.T) {
 	needArm64(t)
 	dir, _ := unpack(t, "arm64")
-	for _, name := range []string{"paddock", "paddock-guest", "paddock-vminit", "runsc"} {
+	for _, name := range []string{"paddock", "paddock-guest", "paddock-vminit", "runsc", "runsc-old"} {
 		f, err := elf.Open(filepath.Join(dir, "bin", name))
 		if err != nil {
 			t.Fatal(err)

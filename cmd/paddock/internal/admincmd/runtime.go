@@ -22,9 +22,9 @@ func listRuntimesCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List the versions of runsc and the state that needs each", Args: cli.Args(0, 0),
 		Long: `List this host's versions of runsc, with the sandboxes and snapshots whose memory needs each.
-The list says whether each version is installed, bundled with the installed version, kept from
-before an upgrade, missing, or retired for the whole installation. Run the command as the cubelet's
-user, with the cubelet's configuration and environment.
+The list says whether each version is installed, kept from before an upgrade, missing, or retired
+for the whole installation. Run the command as the cubelet's user, with the cubelet's configuration
+and environment.
 
 With --everywhere, ask the master about all hosts and the object store instead. That needs an operator key.`,
 		Example: `  paddock runtime list

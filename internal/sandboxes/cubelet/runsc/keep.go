@@ -63,7 +63,7 @@ func withErrno(err error) error {
 // commandWith runs a command with files as the descriptors from 3 on. Its output
 // is not interpreted: that of Diff quotes file names, which the sandbox chooses.
 func (d *Driver) commandWith(ctx context.Context, files []*os.File, args ...string) error {
-	runsc, err := d.programOf(ctx, args[len(args)-1]) // each command ends with the sandbox
+	runsc, err := d.programOf(args[len(args)-1]) // each command ends with the sandbox
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (ru
 	if err := d.checkBan(dir); err != nil {
 		return runtime.Process{}, err
 	}
-	runsc, err := d.programFor(ctx, d.WrittenBy(dir))
+	runsc, err := d.programFor(d.WrittenBy(dir))
 	if err != nil {
 		return runtime.Process{}, err
 	}

@@ -13,9 +13,6 @@ import (
 // Versions lists the versions whose memory images the driver can restore.
 func (d *Driver) Versions() []string {
 	versions, _ := d.store.Versions() // what cannot be listed cannot be used
-	if bundled := d.store.Bundled(d.build); bundled != "" {
-		versions = append(versions, bundled)
-	}
 	versions = append(slices.DeleteFunc(versions, d.store.isBanned), d.InstalledVersion())
 	slices.Sort(versions)
 	return slices.Compact(versions)
@@ -23,15 +20,6 @@ func (d *Driver) Versions() []string {
 
 // InstalledVersion returns the version on which new sandboxes start.
 func (d *Driver) InstalledVersion() string { return Needs(d.build.Version) }
-
-// LacksFirstVersion reports whether the driver runs a build of Paddock's that cannot restore [FirstVersion],
-// although the operator has not retired that version.
-func (d *Driver) LacksFirstVersion() bool {
-	if !host.IsOwnRunsc(d.build.Version) {
-		return false
-	}
-	return !slices.Contains(d.Versions(), FirstVersion) && !slices.Contains(d.store.Retired(), FirstVersion)
-}
 
 // CPUFeatures lists the features that gVisor records in a memory image and requires for its restore.
 // It is empty if runsc does not report them.

@@ -151,7 +151,7 @@ func (d *Driver) prepare(ctx context.Context, s runtime.Sandbox, version string)
 
 // Exec runs one program with `runsc exec`: see runtime.Driver.
 func (d *Driver) Exec(ctx context.Context, id string, command runtime.Command) (int, error) {
-	runsc, err := d.programOf(ctx, id)
+	runsc, err := d.programOf(id)
 	if err != nil {
 		return 0, err
 	}

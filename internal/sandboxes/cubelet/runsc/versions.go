@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,7 +21,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -28,19 +28,20 @@ import (
 
 // A memory image loads only in the gVisor revision that wrote it. So a host keeps a copy of each
 // version of runsc that it has run, and uses it for that version's images and sandboxes.
-// The first releases kept no copy, so runsc itself bundles their version.
+// The first releases kept no copy, so their version is shipped as a file beside runsc.
 
 const (
 	// versionAnnotation records the version that runs a sandbox.
 	versionAnnotation = "dev.paddock.runtime"
 	// FirstVersion is that of images and sandboxes from releases that recorded none.
 	FirstVersion = host.FirstRunsc
+	// firstProgram is the name of the file with FirstVersion. A build in a clone may lack it.
+	firstProgram = "runsc-old"
 )
 
 // Build is what a runsc program reports about itself.
 type Build struct {
 	Version     string // empty if the program does not run
-	bundled     string // the older version that it contains
 	shares      bool   // see share.go
 	packs       bool   // see packed.go and export.go
 	exactLayers bool   // it loads the sockets and holes of a layer
@@ -56,12 +57,10 @@ func Describe(binary string) Build {
 		return Build{}
 	}
 	first, rest, _ := strings.Cut(string(out), "\n")
-	_, bundled, _ := strings.Cut(rest, "bundled: ")
-	bundled, _, _ = strings.Cut(bundled, "\n")
 	has := func(line string) bool { return strings.Contains(rest, line+"\n") }
 	return Build{
-		Version: strings.TrimPrefix(first, "runsc version "), bundled: bundled,
-		shares: has("restores: shared"), packs: has("restores: packs"), exactLayers: has("layers: exact"), assigns: has("standby: assign"),
+		Version: strings.TrimPrefix(first, "runsc version "),
+		shares:  has("restores: shared"), packs: has("restores: packs"), exactLayers: has("layers: exact"), assigns: has("standby: assign"),
 	}
 }
 
@@ -109,7 +108,7 @@ func (s Store) Versions() (versions []string, err error) {
 	return versions, ignore.NotExist(err)
 }
 
-// retiredMark is the file that stops the use of a bundled version, which cannot be removed.
+// retiredMark is the file that keeps a retired version from being added again.
 func (s Store) retiredMark(version string) string {
 	return filepath.Join(string(s), "retired-"+version)
 }
@@ -128,15 +127,7 @@ func (s Store) marked(prefix string) (versions []string) {
 	return versions
 }
 
-// Bundled returns the older version that b contains, or "" if there is none or it was retired.
-func (s Store) Bundled(b Build) string {
-	if _, err := os.Stat(s.retiredMark(b.bundled)); err == nil {
-		return ""
-	}
-	return b.bundled
-}
-
-// Retire stops the use of a copied or bundled version.
+// Retire removes a version for good.
 func (s Store) Retire(version string) error {
 	if err := ignore.NotExist(os.Remove(s.Path(version))); err != nil { // first, to make room on a full disk
 		return err
@@ -144,19 +135,27 @@ func (s Store) Retire(version string) error {
 	return errors.Join(os.MkdirAll(string(s), 0o700), os.WriteFile(s.retiredMark(version), nil, 0o600))
 }
 
-// UseStore makes the driver use the versions in s, and adds its own if that leaves reserve bytes
+// UseStore makes the driver use the versions in s, and adds the installed ones if that leaves reserve bytes
 // free. Call it before the first start. The driver works after an error too.
 func (d *Driver) UseStore(s Store, reserve int64) error {
 	d.store = s
 	if !host.IsOwnRunsc(d.build.Version) {
 		return nil
 	}
-	info, err := os.Stat(d.binary)
+	if err := s.keep(d.binary, d.build.Version, reserve); err != nil || slices.Contains(s.Retired(), FirstVersion) {
+		return err
+	}
+	return ignore.NotExist(s.keep(filepath.Join(filepath.Dir(d.binary), firstProgram), FirstVersion, reserve))
+}
+
+// keep copies a program into the store, unless it is there.
+func (s Store) keep(binary, version string, reserve int64) error {
+	info, err := os.Stat(binary)
 	if err != nil {
 		return err
 	}
 	// This also replaces a copy that a power loss cut short, so a start need not wait for the disk.
-	path, draft := filepath.Join(string(s), d.build.Version), filepath.Join(string(s), "draft")
+	path, draft := filepath.Join(string(s), version), filepath.Join(string(s), "draft")
 	if have, err := os.Stat(path); err == nil && have.Size() == info.Size() && have.ModTime().Equal(info.ModTime()) {
 		return nil
 	}
@@ -171,7 +170,7 @@ func (d *Driver) UseStore(s Store, reserve int64) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(copyFrom(f, d.binary), f.Close(), os.Chtimes(draft, time.Time{}, info.ModTime())); err != nil {
+	if err := errors.Join(copyFrom(f, binary), f.Close(), os.Chtimes(draft, time.Time{}, info.ModTime())); err != nil {
 		return errors.Join(err, os.Remove(draft))
 	}
 	return os.Rename(draft, path)
@@ -236,30 +235,21 @@ type program struct{ path, version string }
 
 func (d *Driver) installed() program { return program{d.binary, d.build.Version} }
 
-// programFor returns the stored or bundled copy of a recorded version, or else the installed program.
+// programFor returns the stored copy of a recorded version, or else the installed program.
 // A copy runs from memory, because the data directory may forbid execution.
-func (d *Driver) programFor(ctx context.Context, recorded string) (program, error) {
+func (d *Driver) programFor(recorded string) (program, error) {
 	version := Needs(recorded)
 	if recorded == d.build.Version || version == d.build.Version {
 		return d.installed(), nil
 	}
-	var write func(*os.File) error
-	switch path := d.store.Path(version); {
-	case version == d.store.Bundled(d.build):
-		write = func(f *os.File) error {
-			c := child.Command(ctx, d.binary, "--write-bundled")
-			c.Stdout = f
-			return c.Run()
-		}
-	case path != "":
-		write = func(f *os.File) error { return copyFrom(f, path) }
-	default:
+	path := d.store.Path(version)
+	if path == "" {
 		return d.installed(), nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.loaded[version] == nil {
-		f, err := load(write)
+		f, err := load(path)
 		if err != nil {
 			return program{}, fmt.Errorf("loading runsc %s: %w", version, err)
 		}
@@ -275,8 +265,8 @@ func isLoaded(path string) bool {
 }
 
 // programOf returns the program that controls a sandbox.
-func (d *Driver) programOf(ctx context.Context, id string) (program, error) {
-	return d.programFor(ctx, d.versionOf(id))
+func (d *Driver) programOf(id string) (program, error) {
+	return d.programFor(d.versionOf(id))
 }
 
 // versionOf returns the recorded version that runs a sandbox.
@@ -290,8 +280,8 @@ func (d *Driver) versionOf(id string) string {
 	return version
 }
 
-// load writes a program into an immutable file in memory.
-func load(write func(*os.File) error) (*os.File, error) {
+// load copies a program into an immutable file in memory.
+func load(path string) (*os.File, error) {
 	const flags = unix.MFD_CLOEXEC | unix.MFD_ALLOW_SEALING
 	fd, err := unix.MemfdCreate("runsc", flags|unix.MFD_EXEC)
 	if errors.Is(err, unix.EINVAL) { // before Linux 6.3
@@ -301,7 +291,7 @@ func load(write func(*os.File) error) (*os.File, error) {
 		return nil, err
 	}
 	f := os.NewFile(uintptr(fd), "runsc") // a descriptor is not negative
-	if err = write(f); err == nil {
+	if err = copyFrom(f, path); err == nil {
 		_, err = unix.FcntlInt(f.Fd(), unix.F_ADD_SEALS, unix.F_SEAL_WRITE|unix.F_SEAL_GROW|unix.F_SEAL_SHRINK|unix.F_SEAL_SEAL)
 	}
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 
 func TestTheProgramOfASandboxWithoutAVersion(t *testing.T) {
 	dir := t.TempDir()
-	d := &Driver{root: dir, store: Store(dir), build: Build{Version: "paddock-new", bundled: FirstVersion}, loaded: map[string]*os.File{FirstVersion: os.Stdin}}
+	d := &Driver{root: dir, store: Store(dir), build: Build{Version: "paddock-new"}, loaded: map[string]*os.File{FirstVersion: os.Stdin}}
 	for state, want := range map[string]string{
 		`{"sandbox": {"pid": 7}}`:                   FirstVersion,
 		`{"sandbox": {"pid": 7, "pidIdentity": 9}}`: "paddock-new",
@@ -16,7 +16,7 @@ func TestTheProgramOfASandboxWithoutAVersion(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, stateOf("i1")), []byte(state), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := d.programOf(t.Context(), "i1"); err != nil || got.version != want {
+		if got, err := d.programOf("i1"); err != nil || got.version != want {
 			t.Errorf("%s: got %q (%v), want %q", state, got.version, err, want)
 		}
 	}
