@@ -13,7 +13,7 @@ type Caller struct {
 	TenantID string       `json:"tenant_id"`                             // the tenant's ID
 	Grants   TenantGrants `json:"grants"`                                // the tenant's rights
 
-	ServerVersion string `json:"server_version,omitempty"` // the release of the master that responded; absent up to 0.4.0
+	ServerVersion string `json:"server_version,omitempty"` // the release of the master that responded
 }
 
 // CallerResponse contains the caller.

@@ -57,7 +57,7 @@ type RuntimeRetireRequest struct {
 type RuntimeRetireResponse struct {
 	Envelope
 	Runtime Runtime `json:"runtime"` // with what needed it
-	// UncheckedHosts have not confirmed the retirement. A cubelet of 0.6.0 or later applies it with its next heartbeat.
+	// UncheckedHosts have not confirmed the retirement. A cubelet applies it with its next heartbeat.
 	UncheckedHosts []UncheckedHost `json:"unchecked_hosts,omitempty"`
 }
 

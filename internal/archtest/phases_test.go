@@ -16,8 +16,8 @@ const reasonText = `\b(s|row|next|now|was|holder|sandbox|reported|there)\.(Reaso
 var phaseRules = []struct {
 	pattern, example, allowedIn, instead string
 }{
-	{`[pP]ending\.(Idle|Move|Timeout|ByHost|Cause|PausedBy|Loss|WantedUS)\b`, `s.Lifecycle.Pending.Idle`, "", "use the methods of sandbox.Sandbox"},
-	{`Transition\{[^}]*\b(Idle|Move|Timeout|ByHost|Cause|PausedBy|Loss):`, `sandbox.Transition{Memory: true, Idle: true}`, "", "use the methods in sandbox/marks.go"},
+	{`[pP]ending\.(Idle|Move|Cause|PausedBy|Loss|WantedUS)\b`, `s.Lifecycle.Pending.Idle`, "", "use the methods of sandbox.Sandbox"},
+	{`Transition\{[^}]*\b(Idle|Move|Cause|PausedBy|Loss):`, `sandbox.Transition{Memory: true, Idle: true}`, "", "use the methods in sandbox/marks.go"},
 	{`sandbox\.Paused (&&|\|\|) [\w.]+\.HostID [!=]= ""`, `s.State == sandbox.Paused && s.HostID == ""`, "", "use Sandbox.Detached"},
 	{`strings\.(Contains|Has|Cut|Index|Equal)\w*\([^,]*([rR]eason|\.Error\b|\.Damage\b)`, `strings.HasPrefix(reason, "lost")`, "", "use a fault code, Sandbox.Cause or Sandbox.Loss"},
 	{reasonText + ` [!=]= ("[^"]|[^"])|switch ` + reasonText + ` \{`, `row.Reason == sandbox.ReasonRequest`, "", "use Sandbox.Cause or Sandbox.Loss"},

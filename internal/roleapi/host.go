@@ -46,7 +46,7 @@ type HostRegisterRequest struct {
 	HostOrigin
 }
 
-// HostOrigin says which machine reports, and to which database its data belongs. An older cubelet sends none of it.
+// HostOrigin says which machine reports, and to which database its data belongs.
 type HostOrigin struct {
 	Machine    host.Machine `json:"machine,omitempty"`       // tells apart machines that claim one host ID, as DIRECTORY/BOOT
 	Mark       host.Mark    `json:"mark,omitempty,omitzero"` // the latest that a master has sent
@@ -211,7 +211,7 @@ type WarmTemplate struct {
 	WritableBytes int64  `json:"writable_bytes,omitempty"` // size of the writable layer
 	OpenFiles     uint64 `json:"open_files,omitempty"`     // each process's limit of open files
 	HostGuest     bool   `json:"host_guest,omitempty"`     // the host's guest replaces the template's
-	// The size that a plain create gets. Both are 0 from an older master.
+	// The size that a plain create gets.
 	MemBytes int64 `json:"mem_bytes,omitempty"` // the memory that a plain create gets
 	MilliCPU int64 `json:"milli_cpu,omitempty"` // the CPU that a plain create gets, in thousandths of a core
 }
@@ -293,7 +293,7 @@ type HostUseResponse struct {
 	Registered bool `json:"registered"` // a host has this ID, whether or not it still reports
 }
 
-// IsRegistered reports whether a host has the ID. An older master responds with fault.NotFound.
+// IsRegistered reports whether a host has the ID.
 func (c *HostClient) IsRegistered(ctx context.Context, id string) (bool, error) {
 	var resp HostUseResponse
 	err := c.Call(ctx, http.MethodGet, hostPath(PathHostUse, id), nil, &resp)

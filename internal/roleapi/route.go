@@ -101,7 +101,7 @@ type KnownResponse struct {
 	SandboxIDs []string `json:"sandbox_ids,omitempty"` // those that exist, even if they have terminated
 }
 
-// Known returns those of the IDs for which Route would find a sandbox. Masters before 0.5.0 lack this call.
+// Known returns those of the IDs for which Route would find a sandbox.
 func (c *HostClient) Known(ctx context.Context, ids []string) ([]string, error) {
 	var resp KnownResponse
 	err := c.Repeating(apicall.OnFailover).Call(ctx, http.MethodPost, PathRouteKnown, KnownRequest{SandboxIDs: ids}, &resp)

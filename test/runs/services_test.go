@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -61,9 +60,9 @@ func startPrecedesResumedWork(t *testing.T, c *cluster.Cluster) {
 	r.want("succeeded", "cat /tmp/seen code.txt deps; "+connectToMirror+" || echo offline", "first offline edited v2 offline", "--resume", id, "--no-setup-cache")
 }
 
-func TestEarlierRolesDoNotSkipStartSilently(t *testing.T) {
+func TestAnOldGuestDoesNotSkipStartSilently(t *testing.T) {
 	tier.Long(t)
-	c := cluster.New(t, cluster.Options{Roles: cluster.SplitRoles})
+	c := cluster.New(t, cluster.Options{})
 	const release, warning = "released-a708f9d6", "without the repository's start command"
 	r := newSetupRepo(t, c, "true")
 	c.AddTemplate("old", c.Registry+"/git:latest", "--envd", service.Tool(release, "paddock-guest"))
@@ -72,16 +71,5 @@ func TestEarlierRolesDoNotSkipStartSilently(t *testing.T) {
 	r.run("succeeded", "true", "--template", "old") // its cache cannot be trusted
 	r.commit(".paddock/start.sh", "echo started >/tmp/started")
 	wantContains(t, c.Output(r.want("succeeded", "cat /tmp/started", "", "--template", "old")), warning)
-
-	c.Stop("controller")
-	c.SpawnWith(func(cmd *exec.Cmd) error {
-		cmd.Path = service.Tool(release, "paddock")
-		return cmd.Start()
-	}, "controller", "controller")
-	wantContains(t, wantFailure(t, c, c.Detach("say hello", "--start", "true"), "guest_outdated").Error.Message, "controller is too old")
-	r.want("succeeded", "cat /tmp/started", "started")
-	created, err := c.API.CreateRun(t.Context(), workspaces.RunRequest{Repository: c.Git.URL(cluster.Repo), Template: cluster.Template, Prompt: "say hello", StartOptional: "true"})
-	c.Check(err)
-	wantEqual(t, "status", c.WaitDone(created.ID).Status, "completed")
-	wantContains(t, c.Output(created.ID), warning)
+	wantContains(t, c.Output(r.want("succeeded", "cat /tmp/started", "", "--template", "old")), warning)
 }

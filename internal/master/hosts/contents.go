@@ -84,7 +84,7 @@ func (svc *Service) drainView(ctx context.Context, tx *store.Tx, f host.Record) 
 		if view.Move, err = moveView(ctx, tx, f, items); err == nil {
 			// This includes the sandboxes that have left, but do not run yet.
 			left += view.Move.Pending
-			blocked := slices.Concat(view.Move.Blocked, view.StrandedSandboxes) // Clients of earlier releases read only this list.
+			blocked := slices.Concat(view.Move.Blocked, view.StrandedSandboxes)
 			view.Move.Blocked = blocked[:min(len(blocked), drainListed)]
 		}
 	}

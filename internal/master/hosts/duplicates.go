@@ -99,8 +99,7 @@ func (svc *Service) judgeClaim(ctx context.Context, tx *store.Tx, c claim) (refu
 	return refusal, sandboxdb.PutHostSettings(ctx, tx, holder)
 }
 
-// holderResponded reports whether the machine that holds the ID has answered, and is not the claimant. It is false for
-// two older cubelets, because both addresses may lead to the same one.
+// holderResponded reports whether the machine that holds the ID has answered, and is not the claimant.
 func (c claim) holderResponded() bool {
 	return c.probeErr == nil && c.responder == c.probed.Machine && c.responder != c.Machine
 }

@@ -18,9 +18,6 @@ import (
 func (svc *Service) compareMark(
 	ctx context.Context, tx *store.Tx, id host.ID, from roleapi.HostOrigin,
 ) (answer roleapi.HostMarkAnswer, err error) {
-	if from.Machine == "" {
-		return answer, nil // An older cubelet keeps no mark.
-	}
 	name, seen, recognized := installdb.Host(id), installdb.Mark(from.Mark), false
 	switch {
 	case !from.HasData:

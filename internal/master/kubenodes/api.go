@@ -69,8 +69,7 @@ func (n *node) leaving() bool {
 type pod struct {
 	Metadata metadata
 	Spec     struct {
-		NodeName       string
-		ReadinessGates []struct{}
+		NodeName string
 	}
 	Status struct {
 		Phase, Reason, Message string
@@ -83,9 +82,6 @@ type pod struct {
 }
 
 func (p pod) running() bool { return p.Status.Phase == "Running" }
-
-// gated reports whether a guard can never become ready. The guards of 0.5.0 can.
-func (p pod) gated() bool { return len(p.Spec.ReadinessGates) > 0 }
 
 type podTemplate struct {
 	Metadata metadata

@@ -13,13 +13,13 @@ import (
 func protected(guards []pod) bool { return slices.ContainsFunc(guards, pod.running) }
 
 // evictableGuard tries an eviction as a dry run, and returns the guard's name if the API server would allow it. All guards share
-// one budget, so one try is enough. It prefers a gated guard, because the budget may protect a single ready guard and no other.
+// one budget, so one try is enough.
 func evictableGuard(ctx context.Context, a *api, guards map[string][]pod) (string, error) {
 	running := slices.DeleteFunc(slices.Concat(slices.Collect(maps.Values(guards))...), func(p pod) bool { return !p.running() })
 	if len(running) == 0 {
 		return "", nil
 	}
-	name := running[max(0, slices.IndexFunc(running, pod.gated))].Metadata.Name
+	name := running[0].Metadata.Name
 	body := fmt.Appendf(nil, `{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":%q}}`, name)
 	switch err := a.call(ctx, http.MethodPost, a.namespaced+"pods/"+name+"/eviction?dryRun=All", body, nil); {
 	case errors.Is(err, errNotNow), errors.Is(err, errNotFound):
@@ -28,17 +28,6 @@ func evictableGuard(ctx context.Context, a *api, guards map[string][]pod) (strin
 		return "", err
 	}
 	return name, nil
-}
-
-// budgetFails reports whether a ready guard meets the budget, which lets the gated guards be evicted. It asks the API server
-// only while both kinds exist.
-func (s *state) budgetFails(ctx context.Context, a *api) (bool, error) {
-	all := slices.Concat(slices.Collect(maps.Values(s.guards))...)
-	if !slices.ContainsFunc(all, pod.gated) || !slices.ContainsFunc(all, func(p pod) bool { return p.running() && !p.gated() }) {
-		return false, nil
-	}
-	name, err := evictableGuard(ctx, a, s.guards)
-	return name != "", err
 }
 
 // renewGuards looks after the nodes that are needed and already have a guard.

@@ -115,7 +115,8 @@ func (r *Reconciler) round(ctx context.Context) error {
 	for _, m := range s.members {
 		errs = append(errs, r.reconcileHost(ctx, a, s, m, p, needed[m.node]))
 	}
-	errs = append(errs, s.renewGuards(ctx, a, needed), r.record(ctx, a, s))
+	errs = append(errs, s.renewGuards(ctx, a, needed))
+	r.record(s)
 	if planErr == nil {
 		missing, surplus := s.sortPlaceholders(p.nodes)
 		for ; missing > 0 && err == nil; missing-- {

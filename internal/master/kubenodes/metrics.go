@@ -1,8 +1,6 @@
 package kubenodes
 
 import (
-	"context"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -12,7 +10,7 @@ var (
 	blockedDesc = prometheus.NewDesc("paddock_node_eviction_blocked",
 		"For each host that still holds its cordoned or deleted Kubernetes node: 1 if it cannot be emptied, and 0 while its drain proceeds.", []string{"host_id"}, nil)
 	unprotectedDesc = prometheus.NewDesc("paddock_node_unprotected",
-		"For each host that needs its Kubernetes node: 1 if no guard runs there or the disruption budget lets guards be evicted, and otherwise 0.", []string{"host_id"}, nil)
+		"For each host that needs its Kubernetes node: 1 if no guard runs there, and otherwise 0.", []string{"host_id"}, nil)
 	unknownDesc = prometheus.NewDesc("paddock_node_protection_unknown",
 		"1 if the master's last attempt to read the Kubernetes nodes and their guards failed, and otherwise 0.", nil, nil)
 )
@@ -20,23 +18,21 @@ var (
 // figures is what a round has found.
 type figures struct {
 	blocked, unprotected map[host.ID]bool
-	unknown              bool // the last round could not read the cluster, or try the budget
+	unknown              bool // the last round could not read the cluster
 }
 
-func (r *Reconciler) record(ctx context.Context, a *api, s *state) error {
-	evictable, err := s.budgetFails(ctx, a)
-	f := &figures{blocked: map[host.ID]bool{}, unprotected: map[host.ID]bool{}, unknown: err != nil}
+func (r *Reconciler) record(s *state) {
+	f := &figures{blocked: map[host.ID]bool{}, unprotected: map[host.ID]bool{}}
 	for _, m := range s.members {
 		if m.node == nil || m.released {
 			continue
 		}
-		f.unprotected[m.ID] = evictable || !protected(m.guards)
+		f.unprotected[m.ID] = !protected(m.guards)
 		if m.node.leaving() {
 			f.blocked[m.ID] = m.stuck
 		}
 	}
 	r.figures.Store(f)
-	return err
 }
 
 // recordUnknown keeps the earlier figures, so that their alerts do not end.

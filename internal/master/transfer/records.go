@@ -14,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/secrets"
 )
 
-// These objects let a restored database catch up with the store. Version 0.3.0 ignores them.
+// These objects let a restored database catch up with the store.
 const (
 	recordSuffix    = ".record"  // after a copy's name: what the database knew of it, encrypted
 	tombstoneSuffix = ".deleted" // after the ID of a deleted object; empty

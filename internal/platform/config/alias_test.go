@@ -38,7 +38,7 @@ func (a aliased) options(t *testing.T, inFile bool, i int, first, second string)
 }
 
 // expect checks that both keys show a.value with the given source, and that the
-// YAML output has the original key and reads back.
+// YAML output has the preferred key and reads back.
 func (a aliased) expect(t *testing.T, o config.LoadOptions, source string) {
 	t.Helper()
 	l, err := config.Read(o)
@@ -55,8 +55,8 @@ func (a aliased) expect(t *testing.T, o config.LoadOptions, source string) {
 		}
 	}
 	text, err := l.YAML()
-	if err != nil || !strings.Contains(string(text), " "+a.names[1]+": ") {
-		t.Fatalf("YAML lacks %s: %v", a.key(1), err)
+	if err != nil || !strings.Contains(string(text), " "+a.names[0]+": ") {
+		t.Fatalf("YAML lacks %s: %v", a.key(0), err)
 	}
 	again, _, err := config.Load(config.LoadOptions{File: file(t, string(text))})
 	if err != nil || !reflect.DeepEqual(again.Master, l.Master) || again.WorkspaceAPI.JWT != l.WorkspaceAPI.JWT || !reflect.DeepEqual(again.Redirects(), l.Redirects()) {

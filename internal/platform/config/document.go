@@ -71,7 +71,7 @@ const aliasHead = `
 ## Aliases
 
 These settings also accept their original names. Giving both names different values in the same file, or in the
-environment, is a ` + "`bad_config`" + ` error. ` + "`paddock config show`" + ` lists both keys; with ` + "`-o yaml`" + ` it prints the alias.
+environment, is a ` + "`bad_config`" + ` error. ` + "`paddock config show`" + ` lists both keys; with ` + "`-o yaml`" + ` it prints the preferred one.
 
 | key | alias | alias variable |
 | --- | --- | --- |

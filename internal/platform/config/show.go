@@ -10,15 +10,11 @@ import (
 
 // YAML renders the configuration as a loadable file, with each value's source in a comment. Secrets are
 // redacted and commented out, so the placeholder is never loaded as a value. A setting with two keys
-// appears under the original one, which scripts and earlier versions read.
+// appears under the preferred one.
 func (l *Loaded) YAML() ([]byte, error) {
 	var out bytes.Buffer
 	var open []string // the sections that enclose the previous line
 	for _, f := range fieldsOf(&l.Config) {
-		comment := l.from.of(f)
-		if f.aliasKey != "" {
-			f, comment = f.alias(), comment+"; same as "+f.key
-		}
 		path := strings.Split(f.key, ".")
 		sections, name := path[:len(path)-1], path[len(path)-1]
 		for i, s := range sections {
@@ -36,7 +32,7 @@ func (l *Loaded) YAML() ([]byte, error) {
 		if f.secret() {
 			mark = "# "
 		}
-		fmt.Fprintf(&out, "%s%s%s: %s # %s\n", indent(len(sections)), mark, name, value, comment)
+		fmt.Fprintf(&out, "%s%s%s: %s # %s\n", indent(len(sections)), mark, name, value, l.from.of(f))
 	}
 	return out.Bytes(), nil
 }

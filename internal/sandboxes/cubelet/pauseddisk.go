@@ -19,7 +19,7 @@ func (l *ledger) openPausedDisk() {
 	l.reservesSaved = missing == nil
 }
 
-// applyPausedDisk follows master.paused_disk. A master of 0.4.0 sends no value.
+// applyPausedDisk follows master.paused_disk.
 func (c *Cubelet) applyPausedDisk(ctx context.Context, value host.PausedDisk) {
 	saved := value == host.ReserveSaved
 	c.ledger.Lock()

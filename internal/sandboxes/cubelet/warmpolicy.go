@@ -74,7 +74,7 @@ func (p *warmPool) warmShape(t roleapi.WarmTemplate, present []string) (s shape,
 	switch can := p.env.capabilities(e.Driver); {
 	case t.Refused != "":
 		return s, t.Refused
-	case p.env.checkDriver(e) != nil || can.Machine && t.MemBytes == 0: // an older master sends no size
+	case p.env.checkDriver(e) != nil:
 		return s, "this host has no warm pools for driver " + e.Driver
 	case !can.WarmPools:
 		return s, can.Refuse("warm pools").Error()

@@ -48,9 +48,9 @@ func (s *screen) route(ctx context.Context, id string) (roleapi.Route, error) {
 	b := s.join(id)
 	if b != nil {
 		switch <-b.done; {
-		case isOutage(b.err):
+		case b.err != nil:
 			return roleapi.Route{}, b.err
-		case b.err == nil && !slices.Contains(b.known, id): // any other error is that of an older master
+		case !slices.Contains(b.known, id):
 			return roleapi.Route{}, fault.New(fault.SandboxNotFound, "sandbox %s", id)
 		}
 	}

@@ -1,5 +1,7 @@
 package sandbox
 
+import "cmp"
+
 // Cause is why a sandbox changes its state. Its values are stored, and are the reasons of events.
 type Cause string
 
@@ -31,26 +33,11 @@ const (
 // IsDamage reports whether saved state did not match its checksums.
 func (l Loss) IsDamage() bool { return l == LossDamage || l == LossSalvaged }
 
-// Why returns the cause of a transition.
-func (t Transition) Why() Cause {
-	if t.Cause != "" {
-		return t.Cause
-	}
-	return t.releasedCause()
-}
+// Why returns the cause of a transition. A create and a rollback record none.
+func (t Transition) Why() Cause { return cmp.Or(t.Cause, CauseRequest) }
 
 // Cause returns why the sandbox has ended, or why it is in transition.
-func (s Sandbox) Cause() Cause {
-	if s.Ended() && s.Lifecycle.Pending.Cause == "" {
-		return ReadEnding(s.Reason)
-	}
-	return s.Lifecycle.Pending.Why()
-}
+func (s Sandbox) Cause() Cause { return s.Lifecycle.Pending.Why() }
 
 // Loss returns the harm that the sandbox's latest transition found.
-func (s Sandbox) Loss() Loss {
-	if t := s.Lifecycle.Pending; t.Cause != "" {
-		return t.Loss
-	}
-	return readLoss(s.Reason)
-}
+func (s Sandbox) Loss() Loss { return s.Lifecycle.Pending.Loss }

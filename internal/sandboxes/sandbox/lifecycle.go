@@ -49,7 +49,7 @@ type Lifecycle struct {
 // Transition contains the parameters of a pending pause, resume or rollback, and the marks from which Sandbox.Phase
 // is derived. Only this package reads or writes the marks.
 type Transition struct {
-	Cause    Cause `json:"cause,omitempty"`     // of the latest transition; empty if 0.4.0 or earlier wrote the row
+	Cause    Cause `json:"cause,omitempty"`     // of the latest transition; see Why
 	PausedBy Cause `json:"paused_by,omitempty"` // lasts until the sandbox runs again
 	Loss     Loss  `json:"loss,omitempty"`
 	WantedUS int64 `json:"wanted_us,omitempty"` // see Sandbox.Wanted
@@ -57,8 +57,6 @@ type Transition struct {
 	Memory          bool       `json:"memory,omitempty"`     // fail the pause if memory cannot be saved
 	Snapshot        SnapshotID `json:"snapshot,omitempty"`   // the snapshot to roll back to
 	FilesOnly       bool       `json:"files_only,omitempty"` // resume from the files, without the saved memory
-	Timeout         bool       `json:"timeout,omitempty"`    // triggered by the idle timeout, not by a request
-	ByHost          bool       `json:"by_host,omitempty"`    // follows a change that the host has already made
 	Failures        int        `json:"tries,omitempty"`      // consecutive failed pauses on timeout
 	CountedFailures int        `json:"strikes,omitempty"`    // the failures that count towards deleting the sandbox
 	RetryUS         int64      `json:"retry_us,omitempty"`   // the expiry set by the last failure, in Unix microseconds
@@ -82,9 +80,9 @@ type Move struct {
 // no activity has moved the expiry since.
 func (t Transition) TimedOut(expiry time.Time) Transition {
 	if expiry.UnixMicro() != t.RetryUS {
-		return Transition{Timeout: true}
+		return Transition{}
 	}
-	return Transition{Timeout: true, Failures: t.Failures, CountedFailures: t.CountedFailures}
+	return Transition{Failures: t.Failures, CountedFailures: t.CountedFailures}
 }
 
 // SnapshotID identifies a snapshot. The master generates it from SnapshotPrefix and 24 hex digits.

@@ -27,17 +27,13 @@ func (s *Sandbox) BeginPause(cause Cause, requireMemory bool, now time.Time) {
 // BeginResume prepares the row for a resume. With any cause but CauseIdle, an idle pause ends here.
 func (s *Sandbox) BeginResume(cause Cause, filesOnly bool) {
 	t := &s.Lifecycle.Pending
-	t.Loss = s.Loss()
 	t.Cause = cause
 	t.Idle = cause == CauseIdle
 	t.FilesOnly = filesOnly
 }
 
 // FollowHost prepares the row for a pause or a resume that its host has already made.
-func (s *Sandbox) FollowHost() {
-	s.Lifecycle.Pending.Cause = CauseHost
-	s.Lifecycle.Pending.ByHost = true
-}
+func (s *Sandbox) FollowHost() { s.Lifecycle.Pending.Cause = CauseHost }
 
 // End prepares the row for its termination.
 func (s *Sandbox) End(cause Cause, reason string) {

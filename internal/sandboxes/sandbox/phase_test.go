@@ -66,25 +66,6 @@ func TestPhasesDocument(t *testing.T) {
 	}
 }
 
-func TestReleasedRowsKeepTheirMeaning(t *testing.T) {
-	for reason, want := range map[string]sandbox.Cause{
-		"request": sandbox.CauseRequest, "timeout": sandbox.CauseTimeout, "timeout: last pause failed: x": sandbox.CauseTimeout, "drained": sandbox.CauseDrain,
-		"lost: its host was removed": sandbox.CauseLost, "its create was lost": sandbox.CauseFailed, "failed: x": sandbox.CauseFailed, "exited: 1": sandbox.CauseHost,
-	} {
-		s := sandbox.Sandbox{State: sandbox.Terminated, Reason: reason}
-		if s.Cause() != want {
-			t.Errorf("reason %q has cause %s, want %s", reason, s.Cause(), want)
-		}
-		if s.End(sandbox.CauseRequest, reason); s.Cause() != sandbox.CauseRequest {
-			t.Errorf("reason %q overrides a stored cause", reason)
-		}
-	}
-	s := sandbox.Sandbox{State: sandbox.Paused, HostID: "a", Reason: "last resume failed: sandbox: resume_failed: restore: memory_image_damaged"}
-	if s.Phase() != sandbox.PhaseDamaged {
-		t.Errorf("phase %s, want damaged", s.Phase())
-	}
-}
-
 func TestLosingAHostTakesNoQuota(t *testing.T) {
 	for _, s := range everyRow() {
 		was := s.Phase()

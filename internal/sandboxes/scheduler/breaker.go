@@ -64,11 +64,11 @@ const (
 
 // BreakerConfig sets when a host's breaker opens, and for how long.
 type BreakerConfig struct {
-	Window      time.Duration `yaml:"window"`                     // over which calls are counted
-	MinCalls    int           `yaml:"min_calls"`                  // calls needed before the breaker can open
-	Rate        float64       `yaml:"rate"`                       // failure rate that opens the breaker
-	Cooldown    time.Duration `yaml:"pause" preferred:"cooldown"` // initial value; each failed probe doubles it
-	MaxCooldown time.Duration `yaml:"max_pause" preferred:"max_cooldown"`
+	Window      time.Duration `yaml:"window"`                 // over which calls are counted
+	MinCalls    int           `yaml:"min_calls"`              // calls needed before the breaker can open
+	Rate        float64       `yaml:"rate"`                   // failure rate that opens the breaker
+	Cooldown    time.Duration `yaml:"cooldown" alias:"pause"` // initial value; each failed probe doubles it
+	MaxCooldown time.Duration `yaml:"max_cooldown" alias:"max_pause"`
 	Probe       time.Duration `yaml:"probe"`     // timeout of a probe
 	MaxShare    float64       `yaml:"max_share"` // fraction of the fleet that may be blocked at once
 	Runtime     float64       `yaml:"runtime_weight"`

@@ -18,7 +18,7 @@ type QueueConfig struct {
 	Total     int                `yaml:"total"`      // maximum queued creates
 	Weights   map[string]float64 `yaml:"weights"`    // by tenant; the default is 1
 	// Service is the expected duration of an admitted create. A create with less time left is not started.
-	Service time.Duration `yaml:"service" preferred:"service_time"`
+	Service time.Duration `yaml:"service_time" alias:"service"`
 	// InFlight limits a master's concurrent creates. Zero selects the default.
 	InFlight int `yaml:"in_flight"`
 }

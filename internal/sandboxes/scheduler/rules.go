@@ -49,7 +49,7 @@ type Scorer struct {
 	InFlight int `yaml:"max_in_flight"`
 	// After Failures consecutive failures, the scorer is skipped for Cooldown and then probed by one call.
 	Failures  int           `yaml:"failures"`
-	Cooldown  time.Duration `yaml:"pause" preferred:"cooldown"`
+	Cooldown  time.Duration `yaml:"cooldown" alias:"pause"`
 	OnFailure string        `yaml:"on_failure"` // open: ignore the scorer; closed: fail the placement
 }
 
@@ -340,8 +340,7 @@ func (r *Rules) warnings() []string {
 	return all
 }
 
-// YAML returns the rules as a complete document. A setting with two keys is written under the original one,
-// which scripts and earlier versions read.
+// YAML returns the rules as a complete document.
 func (r *Rules) YAML() ([]byte, error) {
 	d := documentOf(r)
 	b, err := yaml.MarshalWithOptions(d, yaml.UseSingleQuote(false))

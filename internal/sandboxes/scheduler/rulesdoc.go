@@ -95,7 +95,7 @@ type observer struct {
 	Share           float64       `yaml:"share"`
 	Hosts           int           `yaml:"hosts"`
 	Time            time.Duration `yaml:"time"`
-	DegradedReserve float64       `yaml:"blind_share" preferred:"degraded_reserve"`
+	DegradedReserve float64       `yaml:"degraded_reserve" alias:"blind_share"`
 }
 
 type retries struct {

@@ -100,16 +100,16 @@ func join(at, key string) string {
 	return at + "." + key
 }
 
-// readStruct reads a struct. A field with a preferred tag has two keys.
+// readStruct reads a struct. A field with an alias tag has two keys.
 func (r *reader) readStruct(at string, n *input.Node, v reflect.Value) {
 	fields, preferred := map[string]reflect.Value{}, map[string]string{}
 	for i := range v.NumField() {
 		key, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("yaml"), ",")
 		fields[key] = v.Field(i)
-		if name := v.Type().Field(i).Tag.Get("preferred"); name != "" {
+		if name := v.Type().Field(i).Tag.Get("alias"); name != "" {
 			fields[name] = v.Field(i)
-			preferred[key] = name
-			preferred[name] = name
+			preferred[key] = key
+			preferred[name] = key
 		}
 	}
 	for _, p := range r.pairs(at, n) {

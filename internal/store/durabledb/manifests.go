@@ -28,7 +28,7 @@ type Manifest struct {
 	Name   string
 	Status Status
 	Lock   string // held by its upload
-	// Object and Artifact are IDs. They are empty in a row of version 0.3.0, and for an unreadable manifest.
+	// Object and Artifact are IDs. They are empty if they are unknown, as for an unreadable manifest.
 	Object, Artifact string
 	ChangedAt        time.Time // zero in a write: now
 }

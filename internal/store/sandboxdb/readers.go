@@ -52,13 +52,11 @@ func IsRead(ctx context.Context, tx *store.Tx, version string) (bool, error) {
 	return tx.Row(ctx, LiveReaders+` AND r.manifest = ? LIMIT 1`, []any{version}, new(string))
 }
 
-// versionsOf has a second part because release 0.3.0 recorded manifests without their object.
-const versionsOf = `(SELECT name FROM (SELECT name FROM durable_manifest
-	WHERE object_id = ? UNION SELECT manifest FROM durable_copy WHERE id = ?) versions)`
+const versionsOf = `(SELECT name FROM durable_manifest WHERE object_id = ?)`
 
 // AnyReader returns the ID of a sandbox or snapshot that needs any version of a placed volume, or "".
 func AnyReader(ctx context.Context, tx *store.Tx, id sandbox.VolumeID) (reader string, err error) {
-	_, err = tx.Row(ctx, LiveReaders+` AND r.manifest IN `+versionsOf+` LIMIT 1`, []any{string(id), string(id)}, &reader)
+	_, err = tx.Row(ctx, LiveReaders+` AND r.manifest IN `+versionsOf+` LIMIT 1`, []any{string(id)}, &reader)
 	return reader, err
 }
 
@@ -66,5 +64,5 @@ func AnyReader(ctx context.Context, tx *store.Tx, id sandbox.VolumeID) (reader s
 func ReaderHosts(ctx context.Context, tx *store.Tx, id sandbox.VolumeID) ([]host.ID, error) {
 	return store.Collect(ctx, tx, store.ScanValue[host.ID],
 		`SELECT DISTINCT s.host_id FROM volume_reader r JOIN sandbox s ON s.id = r.reader_id
-		WHERE LENGTH(s.host_id) > 0 AND r.manifest IN `+versionsOf, string(id), string(id))
+		WHERE LENGTH(s.host_id) > 0 AND r.manifest IN `+versionsOf, string(id))
 }

@@ -91,6 +91,7 @@ func Run(t *testing.T, fresh, migrated Fresh) {
 	t.Run("QueueReadsOnlyOnePage", func(t *testing.T) { queueReadsOnlyOnePage(t, fresh) })
 	t.Run("MigrationsAreSerialized", func(t *testing.T) { migrationsAreSerialized(t, fresh) })
 	t.Run("MigrationsCanRunTwice", func(t *testing.T) { migrationsCanRunTwice(t, fresh) })
+	t.Run("OldRowsKeepTheirMeaning", func(t *testing.T) { oldRowsKeepTheirMeaning(t, fresh) })
 	t.Run("LaterSchemaOpensUntilFinalized", func(t *testing.T) { laterSchemaOpensUntilFinalized(t, fresh) })
 	t.Run("UnknownSchemaIsRejected", func(t *testing.T) { unknownSchemaIsRejected(t, fresh) })
 }

@@ -78,10 +78,8 @@ func scanJob(r store.Scanner) (j template.Job, err error) {
 		return j, err
 	}
 	j.Error, j.CreatedAt, j.ChangedAt = string(failure), time.UnixMicro(created), time.UnixMicro(changed)
-	if len(plan) > 0 { // rows from older versions have no plan
-		if err := json.Unmarshal(plan, &j.Plan); err != nil {
-			return j, err
-		}
+	if err := json.Unmarshal(plan, &j.Plan); err != nil {
+		return j, err
 	}
 	if err := json.Unmarshal(pull, &j.Pull); err != nil {
 		return j, err

@@ -3,7 +3,6 @@ package controlgrpc
 import (
 	"context"
 
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	"github.com/paddock-dev/paddock/internal/workspaces/supportpb"
 	ws "github.com/paddock-dev/paddock/internal/workspaces/workspace"
@@ -17,15 +16,6 @@ func (s *server) GetSessionOptions(ctx context.Context, r *supportpb.GetSessionO
 		return nil, err
 	}
 	start := run.Options.Start
-	switch { // after a session has begun, any controller can serve it
-	case r.SupportsStart || start == ws.StartOptions{} || run.Thread.State != ws.ThreadPending:
-	case start.Command != "": // with another code, an earlier controller would retry forever
-		return nil, &fault.Error{Code: fault.GuestOutdated, Message: "the controller is too old to run a start command", Remedy: "upgrade the controller, or omit --start"}
-	default:
-		if _, err := do(ctx, s, r, cloud.SkipStart{Execution: ws.ExecutionID(r.ExecutionId)}); err != nil {
-			return nil, err
-		}
-	}
 	servers, err := s.Store.OpenMCP(ctx, run)
 	if err != nil {
 		return nil, err

@@ -6,8 +6,7 @@ const (
 	AssumedOutputLimit = 8000
 )
 
-// Model is what an agent may know about its model. A controller of an earlier release sends only
-// Protocol and ID.
+// Model is what an agent may know about its model.
 type Model struct {
 	Protocol    string `json:"protocol"` // openai, anthropic or gemini
 	ID          string `json:"id"`

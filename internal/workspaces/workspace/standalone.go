@@ -41,7 +41,7 @@ type RunOptions struct {
 	CPUMillis      int64
 	MemoryBytes    int64
 	Network        string // the sandbox API's network policy, as JSON
-	PrivateNetwork bool   // Network allows private addresses; earlier releases read this when they resume the run
+	PrivateNetwork bool   // Network allows private addresses
 	MCP            string `json:",omitzero"` // see EncodeMCP; the cloud role encrypts it in a run
 	TokenBudget    int64
 	TimeoutSeconds int64 // from the dispatch of the session

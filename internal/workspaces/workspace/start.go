@@ -40,7 +40,7 @@ func (o RunOptions) OptionalStartSeconds() int64 {
 
 // startSkipped is like earlierSkipped.
 const startSkipped = `{"type":"update","update":{"sessionUpdate":"paddock_note","content":{"type":"text","text":` +
-	`"The agent starts without the repository's start command, because the host or the controller runs an earlier release. Upgrade it."}}}`
+	`"The agent starts without the repository's start command, because the template was built by an earlier release. Build the template again."}}}`
 
 // SkipStart warns, once, that session e runs without a start command that the user did not insist on.
 func (a *Aggregate) SkipStart(e *Execution) error {

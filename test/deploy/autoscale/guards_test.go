@@ -1,8 +1,6 @@
 package autoscale
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -34,14 +32,6 @@ func (k *kubernetes) awaitGuards(want ...string) {
 func (k *kubernetes) awaitBudget(want ...string) {
 	k.t.Helper()
 	k.await(`kubectl -n paddock-nodes get pdb paddock -o jsonpath='min={.spec.minAvailable} pods={.status.expectedPods} allowed={.status.disruptionsAllowed}'`, want...)
-}
-
-// writeOldGuard writes old.json, a guard without a readiness gate as 0.5.0 made them, for a node without a host.
-func (k *kubernetes) writeOldGuard() {
-	const get = "kubectl -n paddock-nodes get podtemplate guard -o jsonpath="
-	spec := regexp.MustCompile(`"readinessGates":\[.*?\]`).ReplaceAllString(k.sh(get+"{.template.spec}"), `"nodeName":"old"`)
-	metadata := `{"name": "old", "namespace": "paddock-nodes", "labels": ` + k.sh(get+"{.template.metadata.labels}") + "}"
-	must(k.t, os.WriteFile(filepath.Join(k.dir, "old.json"), []byte(`{"apiVersion": "v1", "kind": "Pod", "metadata": `+metadata+`, "spec": `+spec+"}"), 0o600))
 }
 
 // refuseGuards is a policy that admits no pod that names its node. The dry runs of doctor name none.
@@ -117,36 +107,19 @@ func TestANodeIsProtectedOrTheOperatorKnows(t *testing.T) {
 	k.sh(upgrade + "image.tag=latest")
 	k.awaitGuards(running, running)
 
-	// The guards of 0.5.0 are ready, so they need its budget until the master has replaced them.
+	// Doctor notices guards that someone has made evictable.
 	k.sh(`kubectl -n paddock-nodes patch podtemplate guard -p '{"template": {"spec": {"readinessGates": null}}}'`)
 	k.awaitGuards(ready, ready)
 	k.awaitBudget("min=1", "pods=2", "allowed=1")
 	wantDoctor(t, c, `(?s)FAILED +kubernetes.*would evict`)
 	k.sh(upgrade + "image.tag=latest")
-	k.wantProtected("host0")
 	k.awaitGuards(running, running)
-	k.awaitBudget("min=100000", "pods=2", "allowed=0")
-
-	// One of them that remains does no harm under that budget. It meets the new one, which helm template applies at once.
-	k.writeOldGuard()
-	k.sh(`kubectl create -f old.json
-kubectl patch -f old.json --subresource=status -p '{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}'`)
-	k.awaitBudget("min=100000", "pods=3", "allowed=0")
-	wantDoctor(t, c, doctorOK)
-	awaitMetric(unprotected, 0)
-	k.sh(`kubectl -n paddock-nodes patch pdb paddock -p '{"spec": {"minAvailable": 1}}'`)
-	c.Eventually("an eviction", func() bool { return k.evict("host0", "Running") == nil })
-	wantDoctor(t, c, `(?s)FAILED +kubernetes.*would evict the guard guard-`)
-	awaitMetric(unprotected, 1)
-	k.sh("kubectl delete -f old.json")
-	awaitMetric(unprotected, 0)
-	k.sh(upgrade + "image.tag=latest")
 	k.awaitBudget("min=1", "pods=2", "allowed=0")
 	k.wantProtected("host0")
 
 	// A node that gets no guard at all fails doctor, unless its host is drained.
 	k.sh("echo '" + refuseGuards + "' | kubectl create -f -")
-	k.await("kubectl create --dry-run=server -f old.json 2>&1 | grep -o denied", "denied")
+	k.await(`kubectl -n paddock-nodes run probe --image=none --dry-run=server --overrides='{"spec": {"nodeName": "host0"}}' 2>&1 | grep -o denied`, "denied")
 	k.sh("kubectl -n paddock-nodes delete pods --all")
 	awaitMetric(unprotected, 1)
 	wantDoctor(t, c, `(?s)FAILED +kubernetes.*node host0 is not protected, because it has no guard`)

@@ -54,7 +54,7 @@ logs", and only the SDKs can read its last 256 KiB: to keep all of it, redirect 
   paddock sandbox exec -d $id -- sh -c 'make serve >/tmp/serve.log 2>&1'`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			r.Command = args[1:]
-			if err := a.CheckTakenFlags(c, r.Command); err != nil {
+			if err := a.CheckTakenFlags(r.Command); err != nil {
 				return err
 			}
 			if r.Envs, err = env.Values(a); err != nil {

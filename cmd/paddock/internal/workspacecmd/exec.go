@@ -29,7 +29,7 @@ func execCommand(a *cli.App) *cobra.Command {
 	onTerminal := c.Flags().BoolP("tty", "t", false, "run the command on a terminal")
 	c.RunE = withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 		r.Command = args[1:]
-		if err := a.CheckTakenFlags(c, r.Command); err != nil {
+		if err := a.CheckTakenFlags(r.Command); err != nil {
 			return err
 		}
 		return attach(ctx, a, api, args[0], *r, *onTerminal)

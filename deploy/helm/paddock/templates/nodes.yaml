@@ -25,18 +25,13 @@ spec:
   scopeSelector:
     matchExpressions: [{scopeName: PriorityClass, operator: In, values: [system-cluster-critical, system-node-critical]}]
 ---
-{{- /* The guards of 0.5.0 are ready, and need a minimum that they cannot reach until the master has replaced them. */}}
-{{- $minimum := 1 }}
-{{- range (lookup "v1" "Pod" $namespace "").items }}
-  {{- if and (eq (dig "metadata" "labels" "app.kubernetes.io/component" "" .) "guard") (not .spec.readinessGates) }}{{ $minimum = 100000 }}{{ end }}
-{{- end }}
 # A guard never becomes ready, so this budget is never met and no running guard can be evicted; the master deletes it.
 # A minimum above the number of guards would do the same, but AKS refuses to upgrade a cluster with such a budget.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {{ $own }}
 spec:
-  minAvailable: {{ $minimum }}
+  minAvailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
   selector:
     matchLabels:

@@ -140,7 +140,7 @@ func (e Entry) Policy() *network.Policy {
 func (e Entry) BoxID() string { return cmp.Or(e.Box, e.ID) }
 
 // RuntimeID returns the name of the sandbox's runtime container, cgroup and mounts. It is that of the
-// box, unless this generation has resumed in a standby. Version 0.4.0 knows only the box.
+// box, unless this generation has resumed in a standby.
 func (e Entry) RuntimeID() string { return cmp.Or(e.Runtime, e.BoxID()) }
 
 // GenerationID identifies one generation of one sandbox to its guest.

@@ -63,7 +63,7 @@ type State struct {
 	Runtime string `json:"runtime_version,omitempty"`
 	// Guest is the SHA-256 of GuestFile, which the memory needs in place of the template's guest; empty if there is none.
 	Guest string `json:"guest_sha256,omitempty"`
-	// RolledBack says that a rollback has put the state there. It is not stored, because hosts of 0.3.0 reject unknown fields.
+	// RolledBack says that a rollback has put the state there. It is not stored.
 	RolledBack bool `json:"-"`
 }
 

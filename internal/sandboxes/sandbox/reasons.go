@@ -7,8 +7,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// This file is the only reader of reasons. Releases up to 0.4.0 have no typed causes: they decide by these texts, and
-// drop Transition.Cause from each row that they change. So the texts are still written, and must not change.
+// This file is the only reader of reasons. Hosts' journals, snapshots' errors and past events hold only these texts,
+// so they must not change.
 
 // The reasons of terminations.
 const (
@@ -48,32 +48,6 @@ func ReadEnding(reason string) Cause {
 	return CauseHost
 }
 
-func (t Transition) releasedCause() Cause {
-	switch {
-	case t.ByHost:
-		return CauseHost
-	case t.Idle:
-		return CauseIdle
-	case t.Move.From != "":
-		return CauseDrain
-	case t.Timeout:
-		return CauseTimeout
-	}
-	return CauseRequest
-}
-
-func readLoss(reason string) Loss {
-	switch {
-	case reason == reasonCrashed:
-		return LossCrash
-	case strings.HasPrefix(reason, DamagePrefix):
-		return LossSalvaged
-	case strings.Contains(reason, fault.MemoryImageDamaged.Name):
-		return LossDamage
-	}
-	return LossNone
-}
-
 // DependencyDamage begins the damage of a copy whose own objects are intact.
 const DependencyDamage = "a dependency is unusable"
 
@@ -102,7 +76,7 @@ func (n HostNote) BlamesHost() bool {
 	return n == ExitHostRestarted || n == ExitImageDamaged || n == ExitCrashed
 }
 
-// MetDamage reports whether a host's call failed on damaged state. Released hosts name the cause of a failed
+// MetDamage reports whether a host's call failed on damaged state. Hosts name the cause of a failed
 // resume only in its message.
 func MetDamage(err error) bool {
 	return errors.Is(err, fault.MemoryImageDamaged) || err != nil && strings.Contains(err.Error(), ": "+fault.MemoryImageDamaged.Name)
