@@ -1,7 +1,7 @@
 # Each target installs the tools it needs, except test-short and test-status, which need no root and install no packages.
 SHELL := /bin/bash
 
-.PHONY: help setup build package install demo up test-short test test-core test-integration test-all test-release test-status test-ui test-real test-slice test-long test-package test-deploy test-debian13 check docs generate bench clean
+.PHONY: help setup build package install demo up test-short test test-core test-integration test-all test-release test-status test-ui test-real test-slice test-package test-deploy test-debian13 check docs generate bench clean
 
 help: ## List the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 25
@@ -41,10 +41,10 @@ test-integration: build ## Run the tests that need databases, load balancers, SD
 	@scripts/setup.sh test
 	@scripts/test.sh $(or $(PKG),integration)
 
-test-all: ## Run every shard of tests that has not passed yet [SHARD='name glob-*'] [TEST_SEED=n]
-	@set -f; scripts/shards.sh run $(SHARD)
+test-all: ## Run every shard of tests that has not passed yet [SHARD='name glob-*'] [TESTS=regex] [TEST_SEED=n] [TEST_FULL=1]
+	@set -f; if [ -n "$$TESTS" ]; then scripts/shards.sh only "$$TESTS"; else scripts/shards.sh run $(SHARD); fi
 
-test-release: ## Run every shard that has not passed on this commit [TEST_SEED=n]
+test-release: ## Run every shard whole, unless it has passed so on this commit [TEST_SEED=n]
 	@scripts/shards.sh release
 
 test-status: ## List the shards, with the commit and seed of each one's last pass
@@ -67,10 +67,8 @@ test-slice: build ## Run a seeded slice of the long tests [TEST_SEED=n]
 	@scripts/setup.sh test
 	@scripts/setup.sh release
 	@scripts/shards.sh slice
-	@scripts/shards.sh run fuzz-decode
+	@scripts/shards.sh only internal/platform/decode:Fuzz
 
-test-long: ## Run the long model tests, fuzzing, soaks and emulated machines [TEST_SEED=n]
-	@scripts/shards.sh run 'long-*' 'fuzz-*'
 
 test-package: build package ## Check the files in dist/, and run sandboxes from the tarball and from the image under Docker
 	@scripts/setup.sh test

@@ -6,7 +6,7 @@
 #   fuzz     fuzz targets
 #   deploy   tests of a package that reads PADDOCK_DIST
 #   real     tests that read TEST_REAL or start Gitea or llama.cpp
-#   slice    other tests that call tier.Slice, Size or Sample
+#   slice    other tests that call tier.Slice, Size, Rounds or Sample
 #   long     those, and tests that call tier.Long
 
 # The race detector sees only the test's own process, and these packages run every role in other processes.
@@ -35,8 +35,8 @@ $1 ~ /^\/\// { next }
 /(service|cluster)\.[A-Za-z]*MariaDB/ { mark("mysql") }
 /Getenv\("PADDOCK_DIST"\)/ { marked["deploy", dir, ""] = 1 }
 /Getenv\("TEST_REAL"\)|service\.New(Gitea|Llama)\(/ { mark("real") }
-/tier\.(Slice|Size|Sample)\(/ { mark("slice") }
-/tier\.(Slice|Size|Sample|Long)\(/ { mark("long") }
+/tier\.(Slice|Size|Rounds|Sample)\(/ { mark("slice") }
+/tier\.(Slice|Size|Rounds|Sample|Long)\(/ { mark("long") }
 
 END {
 	for (test in tests) {

@@ -106,7 +106,7 @@ $run "${packages[@]}"
 
 if [ $run = plain_test ]; then
 	# These are concurrent, and import little that must be compiled again.
-	say "testing a few packages with the race detector; make test-all SHARD='race-*' tests the others"
+	say "testing a few packages with the race detector; make test-all SHARD=race tests the others"
 	times=/dev/null race_test ./client ./internal/platform/{wake,lease,periodic,fail} ./internal/sandboxes/cubelet/diskbudget ./internal/workspaces/node/{journal,session}
 fi
 finish

@@ -46,7 +46,7 @@ jobs:
           cache: false
       - env:
           SHARD: ${{ matrix.shard }}
-        run: sudo env "PATH=$PATH" make test-all "SHARD=$SHARD"
+        run: sudo env "PATH=$PATH" make test-all "SHARD=$SHARD" TEST_FULL=1
       - name: Show the inputs that failed a fuzz target
         if: ${{ failure() }}
         run: git ls-files -z --others --exclude-standard '*/testdata/fuzz/*' | xargs -0r tail -v -n +1

@@ -3,7 +3,6 @@ package master_test
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"sync"
 	"testing"
@@ -16,19 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
-// lifeSeeds returns n seeds, or as many as MODEL_SEEDS says.
-func lifeSeeds(t *testing.T, n int) (seeds []uint64) {
-	if given := os.Getenv("MODEL_SEEDS"); given != "" {
-		var err error
-		n, err = strconv.Atoi(given)
-		must(t, err)
-	}
-	for i := range n {
-		seeds = append(seeds, 20261200+tier.Seed(t)+uint64(i))
-	}
-	return seeds
-}
-
 // Two masters, of which one ends in the middle, and hosts that lose answers and
 // never hear of calls, while callers pause, resume, keep, roll back and delete the
 // same sandboxes: at the end none is on its way, rows and hosts agree, none is gone
@@ -36,7 +22,8 @@ func lifeSeeds(t *testing.T, n int) (seeds []uint64) {
 // was its own.
 func TestLivesAgainstTheModel(t *testing.T) {
 	t.Parallel()
-	for _, seed := range lifeSeeds(t, tier.Size(1, 2, 20)) {
+	for round := range tier.Rounds(1, 2, 20) {
+		seed := 20261200 + tier.Seed(t) + uint64(round)
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) { livesModel(t, dsn, seed) })
 		})

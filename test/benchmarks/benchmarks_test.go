@@ -30,7 +30,7 @@ var positive = []string{"scale.bytes_per_sandbox", "scale.bytes_per_wake"}
 
 func TestBenchmarks(t *testing.T) {
 	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs the benchmarks' peers and images: run make test-all SHARD=benchmarks")
+		t.Skip("needs the benchmarks' peers and images: run make test-all TESTS=test/benchmarks")
 	}
 	dir := t.TempDir()
 	for _, r := range runs {

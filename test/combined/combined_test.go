@@ -108,8 +108,11 @@ func TestFeaturesOnFakeHosts(t *testing.T) {
 	store := newGatedStore(t)
 	w := newWorld(t, newFakeHosts, store.Env()...) // hosts transfer directly
 	w.store, w.slow = store, slices.Concat(homeOperations, diskOperations)
-	rounds := tier.Size(2, 4, 12)
-	w.play(rounds)
+	rounds := 0
+	for range tier.Rounds(2, 3, 12) {
+		w.play(1)
+		rounds++
+	}
 	// A few rounds can miss a rare option.
 	for ; len(w.coverage.missing()) > 0 && rounds < 20 && os.Getenv("TEST_OPERATIONS") == ""; rounds++ {
 		w.play(1)

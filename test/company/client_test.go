@@ -29,7 +29,7 @@ func relay(t *testing.T, from, to string) {
 // This follows "Connect through a proxy" in docs/guides/client.md.
 func TestAClientBehindSquid(t *testing.T) {
 	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs Squid: run make test-all SHARD=company-network")
+		t.Skip("needs Squid: run make test-all TESTS=test/company")
 	}
 	const host = "10.9.0.1" // this machine's address in Squid's network
 	name := site("uninspected-master")

@@ -81,7 +81,7 @@ func parse(text string) surface {
 }
 
 // TestReleasedSurface compares today's surface with the baseline. With RELEASE=1 it
-// also adds what is new to the baseline; it never removes anything.
+// then makes the baseline what the manual shows of today's surface.
 func TestReleasedSurface(t *testing.T) {
 	release := os.Getenv("RELEASE") != ""
 	for kind, read := range map[string]func(*testing.T) surface{
@@ -96,10 +96,13 @@ func TestReleasedSurface(t *testing.T) {
 			}
 			released, today := parse(string(text)), read(t)
 			if lost := released.missingFrom(today); len(lost) > 0 {
-				t.Fatalf("released %s are gone or changed; restore them (see docs/compatibility.md):\n%s", kind, strings.Join(lost, "\n"))
+				t.Fatalf("released %s are gone or changed; restore them, or see docs/compatibility.md:\n%s", kind, strings.Join(lost, "\n"))
 			}
 			if release {
-				maps.Copy(released, today)
+				released = today
+				if kind != "protos" { // The previous release's roles and the guests in saved memory need all of these.
+					released = readManual(t).shown(today)
+				}
 				check(t, os.WriteFile(path, []byte(released.String()), 0o644))
 			}
 			if len(released) == 0 {

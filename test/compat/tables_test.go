@@ -44,7 +44,7 @@ func commands(t *testing.T) surface {
 func settings(t *testing.T) surface {
 	s := surface{}
 	addKeys(s, "", reflect.TypeFor[config.Config]())
-	inspect(t, func(n ast.Node) { s.add("scheduler file", tagName(n, "yaml")...) }, "internal/sandboxes/scheduler")
+	inspect(t, func(n ast.Node) { s.add("scheduler file", append(tagName(n, "yaml"), tagName(n, "alias")...)...) }, "internal/sandboxes/scheduler")
 	return s
 }
 

@@ -28,7 +28,7 @@ type world struct {
 func needClients(t *testing.T) {
 	t.Helper()
 	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs Docker's clients: run make test-all SHARD=docker-api")
+		t.Skip("needs Docker's clients: run make test-all TESTS=test/dockerapi")
 	}
 }
 

@@ -36,7 +36,7 @@ cargo fetch; tar -xzOf home/registry/cache/*/*.crate --wildcards '*/text'`},
 
 func TestPackageManagers(t *testing.T) {
 	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs the package managers: run make test-all SHARD=downloads")
+		t.Skip("needs the package managers: run make test-all TESTS=test/downloads")
 	}
 	registries, internet := &mirrors{}, rig.NewInternet(t)
 	registries.publish("1.0.0")

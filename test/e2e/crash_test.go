@@ -58,7 +58,7 @@ func TestCrashAtRandomMoments(t *testing.T) {
 	c := newCluster(t, shortLeases...)
 	seed := tier.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, seed))
-	for round := range tier.Size(0, 5, 40) {
+	for round := range tier.Rounds(0, 5, 40) {
 		c.start("up")
 		stop := c.user(func(ctx context.Context) {
 			for range 50 {

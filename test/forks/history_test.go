@@ -17,8 +17,8 @@ import (
 func TestForksMatchTheirModels(t *testing.T) {
 	tier.Slice(t)
 	f := startFamily(t)
-	for n := range uint64(tier.Size(1, 1, 2)) {
-		seed := tier.Seed(t) + n
+	for n := range tier.Rounds(1, 1, 2) {
+		seed := tier.Seed(t) + uint64(n)
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			h := &history{family: family{f.For(t), t}, random: rand.New(rand.NewPCG(seed, 0))}
 			h.run(tier.Size(2, 2, 8))

@@ -34,7 +34,7 @@ const (
 
 func TestProgramsSeeLinux(t *testing.T) {
 	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs the image with CPython's tests: run make test-all SHARD=linux")
+		t.Skip("needs the image with CPython's tests: run make test-all TESTS=test/linux")
 	}
 	c := cluster.Start(t, cluster.Options{Driver: "oci"})
 	image := c.Registry + "/cpython:latest"

@@ -19,7 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
-// fullRun is the number of histories in make test-long. From there on,
+// fullRun is the number of histories when the tests run whole. From there on,
 // a case that was not reached is a failure.
 const fullRun = 10_000
 
@@ -32,6 +32,9 @@ func seeds(t *testing.T, histories, every int) (list []int, full bool) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		return int(n)
+	}
+	if tier.Full() {
+		histories = fullRun
 	}
 	from, n := setting("MODEL_SEED", tier.Seed(t)), setting("MODEL_HISTORIES", histories)
 	for i := range max(1, (n+every-1)/every) {
@@ -64,7 +67,7 @@ func (h *history) image(file string) []byte {
 }
 
 func TestSQLite(t *testing.T) {
-	all, full := seeds(t, tier.Size(6, 2000, fullRun), 1)
+	all, full := seeds(t, tier.Size(6, 2000, 2000), 1)
 	reached := newCoverage(t, len(all), full, essentialCases, rareCases, everyWrite())
 	var migrated []byte
 	onSQLite(t, nil, func(t *testing.T, file string) {
@@ -91,7 +94,7 @@ func TestSQLite(t *testing.T) {
 }
 
 func TestMariaDB(t *testing.T) {
-	all, full := seeds(t, tier.Size(6, 2000, fullRun), 200)
+	all, full := seeds(t, tier.Size(6, 2000, 2000), 200)
 	reached := newCoverage(t, len(all), full, essentialCases, []string{"fault database_restart cut_off overtaken"})
 	server := service.OwnMariaDB(t)
 	for _, seed := range all {

@@ -50,7 +50,7 @@ type model struct {
 func TestOperationsLoseNothing(t *testing.T) {
 	tier.Slice(t)
 	t.Parallel()
-	steps, seed := tier.Size(0, 80, 320), tier.Seed(t)
+	seed := tier.Seed(t)
 	m := &model{rig: newRig(t), random: rand.New(rand.NewPCG(seed, 0)), volumes: map[string]files{}}
 	m.restart()
 	type operation struct {
@@ -78,7 +78,7 @@ func TestOperationsLoseNothing(t *testing.T) {
 	} {
 		deck = append(deck, slices.Repeat([]operation{o}, o.weight)...)
 	}
-	for i := range steps {
+	for i := range tier.Rounds(0, 80, 320) {
 		if i%len(deck) == 0 {
 			m.random.Shuffle(len(deck), func(a, b int) { deck[a], deck[b] = deck[b], deck[a] })
 		}

@@ -94,14 +94,15 @@ func TestDurableStateSurvivesFailures(t *testing.T) {
 	pick := func(names []string) string { return names[rng.IntN(len(names))] }
 	w := newWorld(t)
 	w.rng = rand.New(rand.NewPCG(tier.Seed(t), 1))
-	for len(rounds) < tier.Size(0, len(firstRounds)+4, 150) {
-		rounds = append(rounds, round{
-			user: rng.IntN(len(w.users)), action: pick(slices.Sorted(maps.Keys(actions))), failure: pick(slices.Sorted(maps.Keys(failures))),
-			delay: time.Duration(rng.IntN(600)-100) * time.Millisecond, offset: max(0, rng.IntN(8)-5),
-		})
-	}
 	began := time.Now()
-	for i, r := range rounds {
+	for i := range tier.Rounds(0, len(firstRounds)+4, 150) {
+		if i == len(rounds) {
+			rounds = append(rounds, round{
+				user: rng.IntN(len(w.users)), action: pick(slices.Sorted(maps.Keys(actions))), failure: pick(slices.Sorted(maps.Keys(failures))),
+				delay: time.Duration(rng.IntN(600)-100) * time.Millisecond, offset: max(0, rng.IntN(8)-5),
+			})
+		}
+		r := rounds[i]
 		t.Logf("%4.0f s, round %d: user %d, %s, %s after %s", time.Since(began).Seconds(), i+1, r.user, r.action, r.failure, max(0, r.delay))
 		w.play(r)
 	}

@@ -32,7 +32,10 @@ var killedRoles = []string{"controller", "cloud", "master", "cubelet"}
 // kills and what the users do, but not how the processes interleave.
 func TestRunsSurviveKills(t *testing.T) {
 	tier.Slice(t)
-	wanted, everyPlace, seed := tier.Size(0, 20, 200), tier.Size(0, 0, 1) == 1, tier.Seed(t)
+	wanted, everyPlace, seed := 20, tier.Size(0, 0, 1) == 1, tier.Seed(t)
+	if tier.Full() {
+		wanted = 200
+	}
 	t.Logf("TEST_SEED=%d", seed)
 	c := cluster.New(t, cluster.Options{Roles: cluster.SplitRoles, Env: []string{
 		"CLOUD_CONTROL_LEASE_TIME=4s", "PADDOCK_WARM_MAX_TOTAL=1", "PADDOCK_WARM_TEMPLATES=" + cluster.Template + "=1",

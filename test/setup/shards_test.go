@@ -20,7 +20,7 @@ func newCheckout(t *testing.T, table string) checkout {
 	c := checkout{&system{t, t.TempDir()}}
 	must(t, os.CopyFS(c.path("scripts"), os.DirFS("../../scripts")))
 	write(t, c.path("go.mod"), "module github.com/paddock-dev/paddock\n\ngo 1.27.2\n\ntoolchain "+runtime.Version()+"\n")
-	write(t, c.path("test/shards.txt"), table+"\nrace 9 race test .\n")
+	write(t, c.path("test/shards.txt"), table+"\nrace 9 all race test .\n")
 	write(t, c.path("p/p_test.go"), "package p\n")
 	write(t, c.path(".gitignore"), "/.*\n")
 	write(t, c.path("Makefile"), `build:
@@ -36,7 +36,7 @@ a b c:
 // expect runs a script in the checkout, and checks whether it succeeds and what it prints.
 func (c checkout) expect(success bool, script string, patterns ...string) string {
 	c.t.Helper()
-	out, err := c.run("unset TEST_SEED; export GIT_CONFIG_GLOBAL=/dev/null; cd " + c.root + "; " + script)
+	out, err := c.run("unset TEST_SEED TEST_FULL; export GIT_CONFIG_GLOBAL=/dev/null; cd " + c.root + "; " + script)
 	if (err == nil) != success {
 		c.t.Fatalf("%s: error %v, want success %v\n%s", script, err, success, out)
 	}
@@ -74,7 +74,7 @@ func (c checkout) addTests(dir string, functions ...string) {
 
 const (
 	runShards   = "scripts/shards.sh run"
-	threeShards = "a 3 make - a\nb 1 make - b\nc ? make - c"
+	threeShards = "a 3 all make - a\nb 1 all make - b\nc 2 all make - c"
 )
 
 func TestShardsContinueAfterAFailure(t *testing.T) {
@@ -103,7 +103,7 @@ func TestOnlyAReleaseNeedsAllShardsOnOneCommit(t *testing.T) {
 	second := commit()
 	c.runs("b", true, runShards+" b")
 	c.expect(true, "scripts/shards.sh status", `^a +passed +`+first+` `, `^b +passed +`+second+` `)
-	c.runs("ac", false, "touch .fail-c; "+release)
+	c.runs("abc", false, "touch .fail-c; "+release) // b has passed only a sample
 	c.runs("c", true, "rm .fail-c; "+release, "every shard has passed on "+second)
 	c.runs("", true, release, "every shard has passed on "+second)
 }
@@ -136,7 +136,7 @@ func TestShardsWarnOfAFullDisk(t *testing.T) {
 }
 
 func TestShardsRunTheirOwnTests(t *testing.T) {
-	c := newCheckout(t, "one 1 long test,builds p:\nrest 1 long test .\nfuzz 1 fuzz test .").withoutSetup()
+	c := newCheckout(t, "one 1 all long test,builds p:\nrest 1 long test .\nfuzz 1 fuzz test .").withoutSetup()
 	c.addTests("p", "func TestLong(t *testing#T) { tier#Long(t) }", "func TestQuick(t *testing#T) {}")
 	c.addTests("q", "func TestA(t *testing#T) {}", "func TestB(t *testing#T) {}", "func helper(t *testing#T) { tier#Long(t) }",
 		"func FuzzBroken(f *testing#F) {}", "func FuzzGood(f *testing#F) {}")
@@ -147,8 +147,20 @@ func TestShardsRunTheirOwnTests(t *testing.T) {
 	c.expect(false, "touch .fail-setup; "+runShards+" one", "setup test\n==> shard one failed")
 }
 
+func TestAShardRunsASampleOfEachRow(t *testing.T) {
+	c := newCheckout(t, "s 1 all make - a\ns 0 release make - b\ns 2 1/2 long builds p:\ns 1 all make - c").withoutSetup()
+	c.addTests("p", "func TestA(t *testing#T) {}", "func TestB(t *testing#T) {}", "func TestC(t *testing#T) {}", "func helper(t *testing#T) { tier#Long(t) }")
+	c.runs("ac", true, "TEST_SEED=1 "+runShards+" s", "about 4 min", `-run \^\(TestA\|TestC\)\$`)
+	c.runs("ac", false, "touch .fail-a; TEST_SEED=2 "+runShards+" s", `-run \^\(TestB\)\$`)
+	c.runs("abc", true, "rm .fail-a; TEST_FULL=1 "+runShards+" s", `-run \^\(TestA\|TestB\|TestC\)\$`)
+	c.expect(true, "scripts/shards.sh status", `^s +passed-whole `)
+
+	c.runs("", true, "scripts/shards.sh only 'p:Test[AB]'", "setup builds", `-run \^\(TestA\|TestB\)\$`)
+	c.runs("", false, "scripts/shards.sh only typo", "no test of a shard begins with 'typo'")
+}
+
 func TestTheSliceNeedsNoShard(t *testing.T) {
-	c := newCheckout(t, "long 1 long test .").withoutSetup()
+	c := newCheckout(t, "long 1 all long test .").withoutSetup()
 	c.addTests("p", "func TestSized(t *testing#T) { tier#Size(1, 2, 3) }", "func TestLong(t *testing#T) { tier#Long(t) }")
 	c.expect(true, "scripts/shards.sh check")
 	c.expect(true, runShards+" long", `tier=long .* -run \^\(TestLong\|TestSized\)\$ ./p$`)
@@ -158,7 +170,7 @@ func TestTheSliceNeedsNoShard(t *testing.T) {
 }
 
 func TestOnlyDatabaseTestsRunOnMySQL(t *testing.T) {
-	c := newCheckout(t, "mysql 1 mysql test .").withoutSetup()
+	c := newCheckout(t, "mysql 1 all mysql test .").withoutSetup()
 	c.addTests("p", "func TestServer(t *testing#T) { service#MariaDB(t) }", "func TestFile(t *testing#T) {}")
 	c.addTests("q", "func TestThroughHelper(t *testing#T) {}", "func helper(t *testing#T) { service#OwnMariaDB(t) }")
 	c.expect(true, runShards+" mysql", ` ./p ./q -run \^\(TestServer\|TestThroughHelper\)\$$`)
@@ -168,7 +180,7 @@ func TestShardCheckNamesEachProblem(t *testing.T) {
 	c := newCheckout(t, threeShards)
 	c.runs("", true, "scripts/shards.sh check")
 	c.addTests("p", "func TestLong(t *testing#T) { tier#Long(t) }", "func FuzzNew(f *testing#F) {}")
-	write(t, c.path("test/shards.txt"), "a 1 make - a\na 1 make - b\ntarget 1 make - typo\nlevel 1 race typo .\nempty 1 long test moved\nuntimed make - a\n")
-	c.runs("", false, "scripts/shards.sh check", "p:TestLong is in no shard", "p:FuzzNew is in no shard", "shard a is listed twice",
-		"shard target cannot start", "shard level cannot start", "shard empty selects no test", "shard untimed lacks its minutes")
+	write(t, c.path("test/shards.txt"), "target 1 release make - typo\nlevel 1 all race typo .\nempty 1 1/2 long test moved\nuntimed all make - a\nodd 1 half make - a\n")
+	c.runs("", false, "scripts/shards.sh check", "p:TestLong is in no shard", "p:FuzzNew is in no shard", "line 1 of shard target cannot start",
+		"shard level cannot start", "shard empty selects no test", "shard untimed lacks its minutes", "shard odd lacks its minutes or its sample")
 }

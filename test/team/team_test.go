@@ -29,9 +29,13 @@ const agents, quota = 12, 8
 // The second host is drained after a third of the time. After two thirds, the first machine has everything, and is backed up.
 func TestTwelveAgentsShareAQuotaForEight(t *testing.T) {
 	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs a published project: run make test-all SHARD=team")
+		t.Skip("needs a published project: run make test-all TESTS=test/team")
 	}
-	length, err := time.ParseDuration(cmp.Or(os.Getenv("TEST_TEAM_DURATION"), "10m"))
+	usual := "3m"
+	if tier.Full() {
+		usual = "10m"
+	}
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("TEST_TEAM_DURATION"), usual))
 	if err != nil {
 		t.Fatalf("TEST_TEAM_DURATION: %v", err)
 	}

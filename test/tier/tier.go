@@ -2,20 +2,22 @@
 //
 //	make test              every test that declares nothing (go test -short), and those of test/smoke
 //	make test-integration  tests that call Integration (go test); make test-core runs a few of their packages
-//	make test-slice        tests that call Slice, Size or Sample (TEST_TIER=slice)
-//	make test-long         those, and tests that call Long (TEST_TIER=long)
+//	make test-slice        tests that call Slice, Size, Rounds or Sample (TEST_TIER=slice)
+//	make test-all          those, and tests that call Long (TEST_TIER=long)
 //
 // scripts/test-packages.sh selects the packages of the first two targets.
 // scripts/find-tests.awk finds the last two groups in the source, and test/shards.txt divides
-// them into the shards of make test-all. Call Slice, Long, Size and Sample in the body of the Test
-// function: a call in a helper puts all tests of its package into the group.
+// them into the shards of make test-all. Call Slice, Long, Size, Rounds and Sample in the body of
+// the Test function: a call in a helper puts all tests of its package into the group.
 package tier
 
 import (
+	"iter"
 	"os"
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 )
 
 const (
@@ -51,7 +53,7 @@ func IntegrationPackage() {
 	}
 }
 
-// Slice skips the test except in make test-slice and make test-long.
+// Slice skips the test except in make test-slice and make test-all.
 func Slice(tb testing.TB) {
 	tb.Helper()
 	if current < slice {
@@ -59,11 +61,11 @@ func Slice(tb testing.TB) {
 	}
 }
 
-// Long skips the test except in make test-long.
+// Long skips the test except in make test-all.
 func Long(tb testing.TB) {
 	tb.Helper()
 	if current < long {
-		tb.Skip("long test: run make test-long, or set TEST_TIER=long")
+		tb.Skip("long test: run make test-all, or set TEST_TIER=long")
 	}
 }
 
@@ -76,8 +78,24 @@ func Size(inTest, inSlice, inLong int) int {
 	return []int{normal: inTest, slice: inSlice, long: inLong}[current]
 }
 
+// Budget is how long the rounds of a seeded test may go on in make test-all.
+const Budget = time.Minute
+
+// Rounds counts to Size. Unless the tests run whole, a long test makes only the rounds of a slice, and then
+// those that begin within Budget of the first. So a slow machine checks less, instead of taking longer.
+func Rounds(inTest, inSlice, inLong int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		began := time.Now()
+		for i := range Size(inTest, inSlice, inLong) {
+			if spent := current == long && i >= inSlice && !Full() && time.Since(began) >= Budget; spent || !yield(i) {
+				return
+			}
+		}
+	}
+}
+
 // Sample returns every fourth case in make test-integration, starting at one that depends
-// on the seed, and all cases in make test-slice and make test-long.
+// on the seed, and all cases in make test-slice and make test-all.
 func Sample[T any](tb testing.TB, cases []T) []T {
 	tb.Helper()
 	const step = 4

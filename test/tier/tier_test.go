@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestSamplesCoverEveryCase(t *testing.T) {
@@ -31,5 +33,35 @@ func TestSamplesCoverEveryCase(t *testing.T) {
 				t.Errorf("tier %d selects %v of %d cases", current, got, n)
 			}
 		}
+	}
+}
+
+func TestRoundsEndWithTheirBudget(t *testing.T) {
+	defer func(was int) { current = was }(current)
+	for _, c := range []struct {
+		tier int
+		full string
+		each time.Duration
+		want int
+	}{
+		{normal, "", Budget, 2},
+		{slice, "", Budget, 3},
+		{long, "", Budget, 3},
+		{long, "", Budget / 10, 10},
+		{long, "", 0, 100},
+		{long, "1", Budget, 100},
+	} {
+		current = c.tier
+		t.Setenv("TEST_FULL", c.full)
+		synctest.Test(t, func(t *testing.T) {
+			got := 0
+			for range Rounds(2, 3, 100) {
+				time.Sleep(c.each)
+				got++
+			}
+			if got != c.want {
+				t.Errorf("%+v: %d rounds", c, got)
+			}
+		})
 	}
 }

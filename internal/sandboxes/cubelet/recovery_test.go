@@ -83,7 +83,7 @@ func TestKillAtAnyMomentConverges(t *testing.T) {
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	f := newFixture(t)
-	for range tier.Size(6, 12, 100) {
+	for range tier.Rounds(6, 12, 100) {
 		kill, died := f.openChild("")
 		f.withImage()
 		created := make(chan error, 1)

@@ -199,8 +199,8 @@ func TestFileAPIMatchesSystemCalls(t *testing.T) {
 	// Linux follows 40 links, each of which can go up once, so no path leaves these directories.
 	deep := strings.Repeat("/d", 44)
 	trees := b.onTmpfs("size=16m,mode=755")
-	for n := range uint64(tier.Size(20, 400, 4000)) {
-		seed := tier.Seed(t) + n
+	for n := range tier.Rounds(20, 400, 4000) {
+		seed := tier.Seed(t) + uint64(n)
 		api, system := filepath.Join(trees, "api"), filepath.Join(trees, "sys")
 		for _, top := range []string{api, system} {
 			check(t, errors.Join(os.RemoveAll(top), linktree.Make(rand.New(rand.NewPCG(seed, 0)), top+deep, top+deep)))

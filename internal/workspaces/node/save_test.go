@@ -150,7 +150,7 @@ func randomScript(random *rand.Rand) string {
 }
 
 func TestRandomGitCommandsLoseNothing(t *testing.T) {
-	for i := range tier.Size(3, 10, 150) {
+	for i := range tier.Rounds(3, 10, 150) {
 		seed := tier.Seed(t) + uint64(i)
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			c, random := newChain(t, seed%2 == 0), rand.New(rand.NewPCG(seed, 0))
