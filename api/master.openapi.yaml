@@ -5361,7 +5361,7 @@ components:
           description: The tenant's rights.
           $ref: "#/components/schemas/TenantGrants"
         server_version:
-          description: The release of the master that responded; absent up to 0.4.0.
+          description: The release of the master that responded.
           type: string
       required:
         - key_id
@@ -9914,7 +9914,7 @@ components:
           description: With what needed it.
           $ref: "#/components/schemas/Runtime"
         unchecked_hosts:
-          description: Have not confirmed the retirement. A cubelet of 0.6.0 or later applies it with its next heartbeat.
+          description: Have not confirmed the retirement. A cubelet applies it with its next heartbeat.
           type: array
           items:
             $ref: "#/components/schemas/UncheckedHost"

@@ -43,8 +43,8 @@ func oldRowsKeepTheirMeaning(t *testing.T, fresh Fresh) {
 	update(t, s, func(ctx context.Context, tx *store.Tx) error {
 		for n, row := range rows {
 			added, errAdd := sandboxes.add(ctx, tx, n)
-			_, err := tx.Exec(ctx, `UPDATE sandbox SET state = ?, reason = ?, wish = ? WHERE id = ?`,
-				string(row.state), []byte(row.reason), []byte(row.marks), string(added.ID))
+			_, err := tx.Exec(ctx, `UPDATE sandbox SET host_id = ?, state = ?, reason = ?, wish = ? WHERE id = ?`,
+				[]byte("a"), string(row.state), []byte(row.reason), []byte(row.marks), string(added.ID))
 			if err := errors.Join(errAdd, err); err != nil {
 				return err
 			}

@@ -27,7 +27,7 @@ type GetSessionOptionsRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	ExecutionId string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
-	// The controller knows the field start. Otherwise a run with a start command is refused.
+	// True. The cloud role of 0.6.0 needs it.
 	SupportsStart bool `protobuf:"varint,3,opt,name=supports_start,json=supportsStart,proto3" json:"supports_start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -176,7 +176,7 @@ def test_no_output_is_lost_or_repeated_between_two_event_loops(box: Sandbox) -> 
 
 
 AT_EXIT = """
-import atexit, contextlib, sys
+import asyncio, atexit, contextlib, sys, threading
 atexit.register(lambda: print(last.run("echo still there").stdout))
 from paddock_sandbox import Client
 
@@ -190,6 +190,26 @@ def unfinished():
 with contextlib.ExitStack() as stack:
     stack.enter_context(create("popped"))
     stack.pop_all()
+    stack.enter_context(create("popped and held"))
+    held = stack.pop_all()
+
+def worker():
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(create("popped in a thread"))
+        stack.pop_all()
+        stack.enter_context(create("open in a thread"))
+        entered.set()
+        threading.Event().wait()
+
+async def task():
+    async with contextlib.AsyncExitStack() as stack:
+        await stack.enter_async_context(create("popped in a task")._inner)
+        return stack.pop_all()
+
+entered = threading.Event()
+threading.Thread(target=worker, daemon=True).start()
+entered.wait()
+held_by_task = asyncio.run(task())
 generator = unfinished()
 last = next(generator)
 """
@@ -201,7 +221,8 @@ def test_the_exit_waits_for_earlier_atexit_functions_and_respects_pop_all(client
     left = client.sandboxes(labels={"exit": label})
     for sandbox in left:
         sandbox.delete()
-    assert (done.stdout.strip(), done.stderr, [sandbox.info.labels["kind"] for sandbox in left]) == ("still there", "", ["popped"])
+    assert (done.stdout.strip(), done.stderr) == ("still there", "")
+    assert sorted(sandbox.info.labels["kind"] for sandbox in left) == ["popped", "popped and held", "popped in a task", "popped in a thread"]
 
 
 IN_A_DEBUG_LOG = """

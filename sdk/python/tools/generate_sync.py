@@ -17,6 +17,7 @@ from typing import Literal
 
 from . import models
 from ._arguments import AnyPath, CommandLine, Data, Environment, Source
+from ._blocks import ends_block
 from ._forks import Clones, Snapshot
 from ._output import Line, Output, Result
 from ._portal import call, drain, iterate, wrap
@@ -38,7 +39,7 @@ def body(node: ast.FunctionDef | ast.AsyncFunctionDef, owner: str, returns: str)
         return "self._inner._enter(); return self" if owner in ("AsyncSandbox", "AsyncProcess") else "return self"
     if node.name == "lines":
         return "return drain(self._inner._lines())"
-    value = f"self._inner.{node.name}" + ("" if node.decorator_list else f"({listed})")
+    value = f"self._inner.{node.name}" + ("" if "property" in map(ast.unparse, node.decorator_list) else f"({listed})")
     if returns.startswith("AsyncIterator"):
         value = f"iterate({value})"
     elif isinstance(node, ast.AsyncFunctionDef):

@@ -8,6 +8,9 @@ import (
 
 func TestTheProgramOfASandboxWithoutAVersion(t *testing.T) {
 	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, FirstVersion), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	d := &Driver{root: dir, store: Store(dir), build: Build{Version: "paddock-new"}, loaded: map[string]*os.File{FirstVersion: os.Stdin}}
 	for state, want := range map[string]string{
 		`{"sandbox": {"pid": 7}}`:                   FirstVersion,

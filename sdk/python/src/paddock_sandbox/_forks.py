@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from typing import Any, TypeVar
 
 from . import models
+from ._blocks import ends_block
 from ._errors import invalid
 from ._http import Json, Repeat, Transport
 from ._portal import call
@@ -39,12 +40,14 @@ class _Block:
         self._enter()
         return self
 
+    @ends_block
     def __exit__(self, *exception: object) -> None:
         call(self.__aexit__(*exception))
 
     async def __aenter__(self: B) -> B:
         return self.__enter__()
 
+    @ends_block
     async def __aexit__(self, *exception: object) -> None:
         await self._leave(bool(exception and exception[0]))
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from . import _sources
 from ._arguments import Data, Source
+from ._blocks import ends_block, watch_block
 from ._command import Command, Watch
 from ._errors import CommandError, CommandTimeoutError, WaitTimeoutError, invalid
 from ._output import Line, LineSplitter, Output, Result
@@ -39,12 +40,14 @@ class AsyncProcess:
         self._enter()
         return self
 
+    @ends_block
     async def __aexit__(self, *exception: object) -> None:
         await self.close()
 
     def _enter(self) -> None:
         if not self._cleanup and not self._command.inherited:
             self._cleanup = Cleanup(f"a command in sandbox {self._command.sandbox_id}", self._command.stop)
+            self._cleanup.is_due_at_exit = watch_block()
 
     async def __aiter__(self) -> AsyncIterator[Output]:
         for unread in self._take_back_lines():

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 
 from . import _sources, _transfer, models
 from ._arguments import AnyPath, CommandLine, Environment, Source
+from ._blocks import ends_block
 from ._build import AsyncBuild
 from ._command import Command, Watch, send_signal
 from ._create import create
@@ -61,18 +62,21 @@ class AsyncSandbox:
         self._enter()
         return self
 
+    @ends_block
     async def __aexit__(self, *exception: object) -> None:
         if not self._keep:
             await self._owner.leave(failing=bool(exception and exception[0]))
 
     def _enter(self) -> None:
         if not self._keep:
-            if self._created:  # If the warning is an error, the program's exit still deletes a new sandbox, but no other.
-                self._owner.enter()
-            if self._caution and self._owner.is_here:
-                warn(f"this `with` block will delete sandbox {self.name or self.id}, {self._caution}")
-            if not self._created:
-                self._owner.enter()
+            try:
+                if self._caution and self._owner.is_here:
+                    warn(f"this `with` block will delete sandbox {self.name or self.id}, {self._caution}")
+            except Warning:
+                if self._created:  # If the warning is an error, the program's exit still deletes a new sandbox, but no other.
+                    self._owner.owe()
+                raise
+            self._owner.enter()
 
     @property
     def id(self) -> str:

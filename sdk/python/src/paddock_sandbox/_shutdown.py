@@ -9,11 +9,11 @@ import os
 import signal
 import sys
 import threading
-import weakref
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from types import FrameType, ModuleType
+from types import ModuleType
 
+from ._blocks import watch_block
 from ._errors import ConflictError, NotFoundError, PaddockError
 from ._loop import run_here
 from ._tasks import background, finish, log, warn
@@ -55,21 +55,6 @@ def exiting() -> PaddockError:
     return ConflictError("state_conflict", "the program is exiting", "wait for this thread before the program ends")
 
 
-def _is_in_a_block() -> Callable[[], bool]:
-    """Returns a function that tells whether the block that is being entered still counts.
-
-    After `ExitStack.pop_all`, the program has chosen not to leave that block, and expects the object to remain.
-    Only the stack shows that, and `pop_all` cannot be made to raise, so without this the exit would silently delete it.
-    """
-    frame: FrameType | None = sys._getframe()
-    while frame and frame.f_globals.get("__name__", "").partition(".")[0] == __package__:
-        frame = frame.f_back
-    if not frame or frame.f_globals.get("__name__") != "contextlib" or frame.f_code.co_name not in ("enter_context", "enter_async_context"):
-        return lambda: True
-    stack, callbacks = weakref.ref(frame.f_locals["self"]), weakref.ref(frame.f_locals["self"]._exit_callbacks)
-    return lambda: callbacks() is not None and getattr(stack(), "_exit_callbacks", None) is callbacks()
-
-
 class Cleanup:
     """Something that an open `with` block or an unfinished call must remove. If the program exits first, that removes it.
 
@@ -78,7 +63,7 @@ class Cleanup:
 
     def __init__(self, subject: str, work: Callable[[], Awaitable[object]], early: bool = False) -> None:
         self.subject, self._work, self.early = subject, work, early
-        self.is_due_at_exit = _is_in_a_block()
+        self.is_due_at_exit: Callable[[], bool] = lambda: True
         _owed[self] = os.getpid()
         if is_left_behind():
             raise exiting()
@@ -118,12 +103,18 @@ class Owner:
                 f"this `with` block does not delete {self._subject}, because its handle is a copy or comes from another process; delete it explicitly"
             )
         elif not self._cleanup or self._cleanup not in _owed:
-            self._cleanup = Cleanup(self._subject, self._delete_unless_gone)
+            self.owe().is_due_at_exit = watch_block()
+
+    def owe(self) -> Cleanup:
+        """Makes the program's exit delete the object, unless something does so earlier."""
+        self._cleanup = Cleanup(self._subject, self._delete_unless_gone)
+        return self._cleanup
 
     async def leave(self, failing: bool) -> None:
         """With `failing`, an exception is under way, which a failure of the delete must not replace."""
         if self.is_here:
-            cleanup = self._cleanup = self._cleanup or Cleanup(self._subject, self._delete_unless_gone)
+            cleanup = self._cleanup or self.owe()
+            cleanup.is_due_at_exit = lambda: True
             if cleanup in _owed:
                 await finish(cleanup.run_quietly if failing else cleanup.run)
 

@@ -7,6 +7,7 @@ from typing import Literal
 
 from . import models
 from ._arguments import AnyPath, CommandLine, Data, Environment, Source
+from ._blocks import ends_block
 from ._build import AsyncBuild
 from ._client import AsyncClient
 from ._forks import Clones, Snapshot
@@ -344,6 +345,7 @@ class Sandbox:
         self._inner._enter()
         return self
 
+    @ends_block
     def __exit__(self, *exception: object) -> None:
         call(self._inner.__aexit__(*exception))
 
@@ -542,6 +544,7 @@ class Process:
         self._inner._enter()
         return self
 
+    @ends_block
     def __exit__(self, *exception: object) -> None:
         call(self._inner.__aexit__(*exception))
 
