@@ -155,6 +155,10 @@ func (h *benchHost) ListSandboxes(context.Context, *hostpb.ListSandboxesRequest)
 	return &hostpb.ListSandboxesResponse{}, nil
 }
 
+func (h *benchHost) ListChanges(context.Context, *hostpb.ListChangesRequest) (*hostpb.ListChangesResponse, error) {
+	return &hostpb.ListChangesResponse{}, nil
+}
+
 func (h *benchHost) ListSnapshots(context.Context, *hostpb.ListSnapshotsRequest) (*hostpb.ListSnapshotsResponse, error) {
 	return &hostpb.ListSnapshotsResponse{}, nil
 }

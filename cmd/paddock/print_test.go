@@ -36,7 +36,7 @@ func TestServerTextCannotDriveTheTerminal(t *testing.T) {
 		{http.StatusOK, `{"exit":{"code":0,"reason":X}}`, "sandbox exec " + someSandbox + " true"},
 	} {
 		for _, output := range []string{"table", "json", "yaml"} {
-			x := against(t, c.status, fill(c.response), "", append(strings.Fields(c.args), "-o", output)...)
+			x := against(t, c.status, fill(c.response), "", append([]string{"-o", output}, strings.Fields(c.args)...)...)
 			text := x.stdout + x.stderr
 			if strings.ContainsAny(text, "\x1b\u009b\u202e\t") || strings.Contains(text, "\nFAKE") || output == "table" && !strings.Contains(text, hostileEscaped) {
 				t.Errorf("%s -o %s: %q", c.args, output, text)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Machine tells apart the machines that claim one host ID. It has the form DIRECTORY/BOOT, and is empty for an
-// older cubelet. A copy of the data directory's files has another DIRECTORY, and a reboot or a copy of the whole
+// Machine tells apart the machines that claim one host ID. It has the form DIRECTORY/BOOT.
+// A copy of the data directory's files has another DIRECTORY, and a reboot or a copy of the whole
 // disk another BOOT. Only one cubelet at a time can have a Machine, because it locks its data directory.
 type Machine string
 

@@ -767,7 +767,7 @@ type CreateSandboxRequest struct {
 	PreferredUser string `protobuf:"bytes,30,opt,name=preferred_user,json=preferredUser,proto3" json:"preferred_user,omitempty"`
 	// Opaque data that the host stores for GetRecord.
 	Record []byte `protobuf:"bytes,40,opt,name=record,proto3" json:"record,omitempty"`
-	// The owner; empty from an older master. Only its sandboxes share a startup checkpoint.
+	// The owner. Only its sandboxes share a startup checkpoint.
 	Tenant string `protobuf:"bytes,50,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Present if the template declares that its start command can be checkpointed.
 	CheckpointTerms *CheckpointTerms `protobuf:"bytes,51,opt,name=checkpoint_terms,json=checkpointTerms,proto3" json:"checkpoint_terms,omitempty"`
@@ -2621,7 +2621,7 @@ type HostTruth struct {
 	Sleepers *Sleepers `protobuf:"bytes,6,opt,name=sleepers,proto3" json:"sleepers,omitempty"`
 	// The disk space that operations wait for, and that the eviction of paused sandboxes would free.
 	DiskWanted int64 `protobuf:"varint,7,opt,name=disk_wanted,json=diskWanted,proto3" json:"disk_wanted,omitempty"`
-	// The host waits for evictions before it refuses a call for lack of disk. A host of 0.5.0 refuses at once.
+	// The host waits for evictions before it refuses a call for lack of disk.
 	AwaitsEvictions bool `protobuf:"varint,8,opt,name=awaits_evictions,json=awaitsEvictions,proto3" json:"awaits_evictions,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -3080,7 +3080,7 @@ func (x *GetSandboxResponse) GetSandbox() *Sandbox {
 
 type ListSandboxesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absent: everything. An older cubelet ignores it.
+	// Absent: everything.
 	Filter        *SandboxFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3306,7 +3306,7 @@ type ListSandboxesResponse struct {
 	Sandboxes []*Sandbox             `protobuf:"bytes,1,rep,name=sandboxes,proto3" json:"sandboxes,omitempty"`
 	// Absent if the cubelet is too old to report its volumes.
 	Volumes *VolumeList `protobuf:"bytes,10,opt,name=volumes,proto3" json:"volumes,omitempty"`
-	// The machine that responds, as in its registration; empty from an older cubelet.
+	// The machine that responds, as in its registration.
 	Machine       string `protobuf:"bytes,11,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

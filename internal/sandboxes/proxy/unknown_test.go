@@ -20,8 +20,7 @@ import (
 // prefixSource knows the IDs that start with "real".
 type prefixSource struct {
 	Source
-	calls    atomic.Int64
-	errKnown error
+	calls atomic.Int64
 }
 
 func madeUp(id string) bool { return !strings.HasPrefix(id, "real") }
@@ -34,35 +33,31 @@ func (s *prefixSource) Route(_ context.Context, id string) (roleapi.Route, error
 }
 
 func (s *prefixSource) Known(_ context.Context, ids []string) ([]string, error) {
-	if s.calls.Add(1); s.errKnown != nil {
-		return nil, s.errKnown
-	}
+	s.calls.Add(1)
 	return slices.DeleteFunc(slices.Clone(ids), madeUp), nil
 }
 
 func TestUnknownIDsShareCallsAndHideNoSandbox(t *testing.T) {
-	for _, errKnown := range []error{nil, fault.NotFound} { // a master of 0.4.0 lacks the route
-		synctest.Test(t, func(t *testing.T) {
-			source := &prefixSource{errKnown: errKnown}
-			routes := newRouteCache(source, slog.New(slog.DiscardHandler))
-			var requests sync.WaitGroup
-			for i := range 5000 {
-				id, want := strconv.Itoa(i), error(fault.SandboxNotFound)
-				if i%500 == 0 {
-					id, want = "real"+id, nil
+	synctest.Test(t, func(t *testing.T) {
+		source := &prefixSource{}
+		routes := newRouteCache(source, slog.New(slog.DiscardHandler))
+		var requests sync.WaitGroup
+		for i := range 5000 {
+			id, want := strconv.Itoa(i), error(fault.SandboxNotFound)
+			if i%500 == 0 {
+				id, want = "real"+id, nil
+			}
+			requests.Go(func() {
+				if _, err := routes.getOrStale(t.Context(), id); !errors.Is(err, want) {
+					t.Errorf("%s: %v", id, err)
 				}
-				requests.Go(func() {
-					if _, err := routes.getOrStale(t.Context(), id); !errors.Is(err, want) {
-						t.Errorf("%s: %v", id, err)
-					}
-				})
-				time.Sleep(100 * time.Microsecond)
-			}
-			if requests.Wait(); errKnown == nil && source.calls.Load() > 150 {
-				t.Errorf("the master got %d calls", source.calls.Load())
-			}
-		})
-	}
+			})
+			time.Sleep(100 * time.Microsecond)
+		}
+		if requests.Wait(); source.calls.Load() > 150 {
+			t.Errorf("the master got %d calls", source.calls.Load())
+		}
+	})
 }
 
 func TestUnknownIDsAndEndedSandboxesEvictNoFallback(t *testing.T) {

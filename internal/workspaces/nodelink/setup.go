@@ -61,6 +61,6 @@ type SetupAccess struct {
 	Internet bool `json:"internet,omitempty"` // the sandbox has internet access now
 	// Policy identifies the network policy of setup, whether or not it is in effect.
 	Policy string `json:"policy,omitempty"`
-	// Suspended confirms [SetupProgress.Suspend], which earlier controllers ignore.
+	// Suspended confirms [SetupProgress.Suspend].
 	Suspended bool `json:"suspended,omitempty"`
 }

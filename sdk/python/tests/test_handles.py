@@ -206,23 +206,26 @@ async def task():
         await stack.enter_async_context(create("popped in a task")._inner)
         return stack.pop_all()
 
-entered = threading.Event()
-threading.Thread(target=worker, daemon=True).start()
-entered.wait()
-held_by_task = asyncio.run(task())
-generator = unfinished()
-last = next(generator)
+if sys.argv[3] == "generator":
+    generator = unfinished()
+    last = next(generator)
+else:
+    last, entered = create("plain"), threading.Event()
+    threading.Thread(target=worker, daemon=True).start()
+    entered.wait()
+    held_by_task = asyncio.run(task())
 """
 
 
-def test_the_exit_waits_for_earlier_atexit_functions_and_respects_pop_all(client: Client, box: Sandbox) -> None:
+@pytest.mark.parametrize(("others", "kept"), [("generator", []), ("threads", ["plain", "popped in a task", "popped in a thread"])])
+def test_the_exit_waits_for_earlier_atexit_functions_and_respects_pop_all(client: Client, box: Sandbox, others: str, kept: list[str]) -> None:
     label = unique()
-    done = subprocess.run([sys.executable, "-c", AT_EXIT, IMAGE, label], env=child_environment(), capture_output=True, text=True)
+    done = subprocess.run([sys.executable, "-c", AT_EXIT, IMAGE, label, others], env=child_environment(), capture_output=True, text=True)
     left = client.sandboxes(labels={"exit": label})
     for sandbox in left:
         sandbox.delete()
     assert (done.stdout.strip(), done.stderr) == ("still there", "")
-    assert sorted(sandbox.info.labels["kind"] for sandbox in left) == ["popped", "popped and held", "popped in a task", "popped in a thread"]
+    assert sorted(sandbox.info.labels["kind"] for sandbox in left) == sorted(["popped", "popped and held", *kept])
 
 
 IN_A_DEBUG_LOG = """
@@ -249,3 +252,20 @@ def test_a_call_that_needs_its_callers_lock_raises_and_leaves_nothing(client: Cl
     label = unique()
     done = subprocess.run([sys.executable, "-c", IN_A_DEBUG_LOG, IMAGE, label], env=child_environment(), capture_output=True, text=True, timeout=90)
     assert (done.stdout, done.stderr, client.sandboxes(labels={"log": label})) == ("the SDK's thread is blocked\n", "", [])
+
+
+def test_a_block_waits_for_the_cleanup_of_an_interrupted_snapshot(client: Client) -> None:
+    label = unique()
+
+    async def interrupt(delay: float) -> None:
+        async with AsyncClient() as other:
+            async with await other.create(image=IMAGE) as box:
+                await box.run("head -c 50000000 /dev/urandom >/tmp/data", check=True)
+                saving = asyncio.create_task(box.snapshot(name=label))
+                await asyncio.sleep(delay)
+                saving.cancel()  # As after a second Ctrl-C, nobody waits for it.
+            await asyncio.wait([saving])
+
+    for delay in 0.002, 0.01, 0.03:
+        asyncio.run(interrupt(delay))
+    assert not [snapshot for snapshot in client.snapshots() if snapshot.name == label]

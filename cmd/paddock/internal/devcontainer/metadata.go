@@ -56,7 +56,7 @@ func origin(entry jsonc.Value) string {
 	return fault.Clip(cmp.Or(id.Scalar(), "the image"), 200)
 }
 
-// optional calls read with a value that releases up to 0.3.0 did not read. A mistake in it is only a
+// optional calls read with a value that a run can do without. A mistake in it is only a
 // warning, and the caller then discards what it has read.
 func (r *reader) optional(v jsonc.Value, read func(jsonc.Value)) (ok bool) {
 	v, problem := v.Optional()
@@ -70,8 +70,8 @@ func (r *reader) optional(v jsonc.Value, read func(jsonc.Value)) (ok bool) {
 type account struct {
 	remote, container string // names or uids
 	root              bool
-	// implied means that only the image chooses a user other than root. Release 0.3.0 ran the creation
-	// commands of such a file as root.
+	// implied means that only the image chooses a user other than root. The creation commands of such a
+	// file may expect root.
 	implied bool
 }
 

@@ -32,7 +32,7 @@ const rootPrograms = `for p in apt apt-get aptitude add-apt-repository dpkg dpkg
 	`if at=$(command -v $p || command -v /usr/sbin/$p || command -v /sbin/$p); then printf '#!/bin/sh\n[ -O / ] && exec %s "$@"\nexec %s -E %s "$@"\n' "$at" "$paddock_sudo" "$at" | ` +
 	`sudo sh -c 'cat >"$0" && chmod 755 "$0"' "${paddock_sudo%/*}/$p"; fi; done`
 
-// ownFunction runs a creation command of the file as the image's user. Release 0.3.0 ran it as root, which some need.
+// ownFunction runs a creation command of the file as the image's user. If that fails, it tries root, which some need.
 const ownFunction = `paddock_own() { sudo -E --keep-user "$@" || { echo "Trying again as root"; sudo -E "$@"; }; }`
 
 // asDaemon runs a command as root, with nothing in its PATH or home directory that the agent can write.

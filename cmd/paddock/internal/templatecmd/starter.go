@@ -149,7 +149,7 @@ func (s *starterFlags) setDriver(r *client.BuildRequest, chosen starter.Starter)
 	if err := host.CheckDriver(s.driver); err != nil || len(chosen.Capabilities) == 0 {
 		return nil, err
 	}
-	r.Driver = cmp.Or(s.driver, host.DriverRunsc) // an older master ignores RunscOnly
+	r.Driver = cmp.Or(s.driver, host.DriverRunsc)
 	needed, ok := chosen.Capabilities[r.Driver]
 	if !ok {
 		return nil, fault.New(fault.InvalidInput, "--driver %s: the capabilities of starter %s would apply to the host's kernel; use runsc or microvm", r.Driver, chosen.Name)

@@ -59,7 +59,7 @@ spec:
           env:
             - {name: PADDOCK_CONFIG, value: /etc/paddock/paddock.yaml}
             - {name: PADDOCK_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-            {{- /* The kubelet evicts pods below 15% by default. Older cubelets would refuse this setting in the file, which they share. */}}
+            {{- /* The kubelet evicts pods below 15% by default. */}}
             {{- if not (hasKey (.Values.config.cubelet | default dict) "min_free_disk_percent") }}
             - {name: PADDOCK_MIN_FREE_DISK_PERCENT, value: "20"}
             {{- end }}

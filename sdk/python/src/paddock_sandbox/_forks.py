@@ -80,6 +80,18 @@ class Snapshot(models.Snapshot, _Block):
         await self._owner.leave(failing=True)
 
 
+# Each call of `take_snapshot` is here, with its sandbox's ID and its task, until it sets the event.
+_taking: dict[asyncio.Event, tuple[str, asyncio.Task[Any] | None]] = {}
+
+
+async def delete_after_snapshots(http: Transport, sandbox_id: str) -> None:
+    """Deletes a sandbox once its cancelled snapshots are removed. An earlier delete would make them fail, and remain as failed."""
+    for taken, (of, task) in _taking.copy().items():
+        if of == sandbox_id and task and task.cancelling() and task.get_loop() is asyncio.get_running_loop():
+            await taken.wait()
+    await http.delete("/cube/sandbox", {"sandbox_id": sandbox_id}, Repeat.ALWAYS)
+
+
 async def take_snapshot(http: Transport, body: Json) -> Snapshot:
     """If the caller is cancelled or the program exits meanwhile, this waits for the snapshot and deletes it."""
 
@@ -90,6 +102,7 @@ async def take_snapshot(http: Transport, body: Json) -> Snapshot:
         await delete_snapshot(http, await take())
 
     cleanup = Cleanup(f"a snapshot of sandbox {body['sandbox_id']}", undo, early=True)  # It needs the sandbox, which the exit may delete.
+    _taking[taken := asyncio.Event()] = body["sandbox_id"], asyncio.current_task()
     try:
         info = await take()
     except asyncio.CancelledError:
@@ -98,6 +111,9 @@ async def take_snapshot(http: Transport, body: Json) -> Snapshot:
     except Exception:
         cleanup.dismiss()
         raise
+    finally:
+        del _taking[taken]
+        taken.set()
     cleanup.dismiss()
     snapshot = Snapshot(**vars(info))
     object.__setattr__(snapshot, "_owner", Owner(f"snapshot {info.snapshot_id}", lambda: delete_snapshot(http, info)))

@@ -19,7 +19,7 @@ from ._build import AsyncBuild
 from ._command import Command, Watch, send_signal
 from ._create import create
 from ._errors import CommandError, ConflictError, InvalidError, NotFoundError, PaddockError, from_detail, invalid, unavailable, wrong_type
-from ._forks import Clones, Snapshot, snapshot_id, take_snapshot
+from ._forks import Clones, Snapshot, delete_after_snapshots, snapshot_id, take_snapshot
 from ._forward import AsyncForward, wait_for_port
 from ._http import Interrupted, Json, Repeat, Response, Transport
 from ._output import Line, LineSplitter, Output, Result, tail
@@ -45,7 +45,7 @@ class AsyncSandbox:
         self._owner = self._new_owner()
 
     def _new_owner(self) -> Owner:
-        return Owner(f"sandbox {self.id}", partial(self._http.delete, "/cube/sandbox", {"sandbox_id": self.id}, Repeat.ALWAYS))
+        return Owner(f"sandbox {self.id}", partial(delete_after_snapshots, self._http, self.id))
 
     def __getstate__(self) -> dict[str, Any]:
         return {name: value for name, value in vars(self).items() if name != "_owner"}
