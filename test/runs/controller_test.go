@@ -42,18 +42,6 @@ func awaitController(c *cluster.Cluster, address, state string) {
 	})
 }
 
-func TestController(t *testing.T) {
-	c := cluster.New(t, cluster.Options{})
-	scenarios{
-		"deleted sandbox": deletedSandboxFailsRun,
-		"paused sandbox":  pausedSandboxContinues,
-		"killed Node":     killedNodeDelivers,
-		"size":            runSizes,
-		"Workspace":       workspaceKeepsCheckout,
-		"blocked":         blockedCreateIsRetried,
-	}.runOn(t, c)
-}
-
 func deletedSandboxFailsRun(t *testing.T, c *cluster.Cluster) {
 	id := c.Detach("say ready\nhang")
 	box := c.WaitOutput(id, "ready").SandboxID

@@ -64,6 +64,22 @@ func TestRuns(t *testing.T) {
 	checkNoSecretOnServer(t, c)
 }
 
+// These scenarios share one cluster with the default settings.
+func TestRunsWithDefaults(t *testing.T) {
+	scenarios{
+		"deleted sandbox":   deletedSandboxFailsRun,
+		"paused sandbox":    pausedSandboxContinues,
+		"killed Node":       killedNodeDelivers,
+		"size":              runSizes,
+		"Workspace":         workspaceKeepsCheckout,
+		"blocked":           blockedCreateIsRetried,
+		"side work":         onlySideWork,
+		"submodule and LFS": submoduleAndLFSWork,
+		"shallow":           shallowWork,
+		"setup":             setupOutputIsNotWork,
+	}.runOn(t, cluster.New(t, cluster.Options{}))
+}
+
 // A local repository and a Revision pass through the cloud role's signed links.
 func TestRunsUnderTLS(t *testing.T) {
 	scenarios{"local path": fromLocalPath}.runOn(t, cluster.New(t, cluster.Options{TLS: true}))

@@ -14,10 +14,6 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-func TestRunsSaveAllWork(t *testing.T) {
-	scenarios{"side work": onlySideWork, "submodule and LFS": submoduleAndLFSWork, "shallow": shallowWork, "setup": setupOutputIsNotWork}.runOn(t, cluster.New(t, cluster.Options{}))
-}
-
 // runScript runs a shell script that must succeed. It returns the run, its refs' prefix and the output.
 func runScript(t *testing.T, c *cluster.Cluster, script string, flags ...string) (id, refs, output string) {
 	t.Helper()
