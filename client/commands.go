@@ -112,12 +112,10 @@ func (w *watch) connect(ctx context.Context) (ExecExit, error) {
 	conn, err := wsstream.Dial(ctx, w.client.caller, q.on("/cube/sandbox/exec/watch"), w.silence)
 	switch {
 	case err == nil:
-	case errors.Is(err, fault.NotFound) && w.positions > 0: // During an upgrade, the next master may have the route again.
-		return ExecExit{}, interruption{publicError(err), true}
-	case errors.Is(err, fault.NotFound), errors.Is(err, wsstream.ErrNoUpgrade) && w.positions == 0:
+	case errors.Is(err, wsstream.ErrNoUpgrade) && w.positions == 0:
 		return ExecExit{}, publicError(&fault.Error{
 			Code: fault.Unsupported, Message: "the master has no WebSocket for watching a command",
-			Remedy: "upgrade the master, or make the reverse proxy pass on the Upgrade and Connection headers",
+			Remedy: "make the reverse proxy pass on the Upgrade and Connection headers",
 		})
 	case fault.Of(err).Class.Retry:
 		return ExecExit{}, interruption{publicError(err), true}

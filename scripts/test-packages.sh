@@ -28,7 +28,7 @@ problems() {
 	local compiled
 	files_with '^[^"/]*\btesting\.Short\(' | sed 's|$| calls testing.Short, so no target may run all of its tests: call tier.Integration instead|'
 	compiled=$(go list -e -find -f '{{range .TestGoFiles}}{{$.Dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}} {{end}}' ./... | tr ' ' '\n')
-	# Only the race detector's files may have a build constraint, because the shards race-* compile them.
+	# Only the race detector's files may have a build constraint, because the shard race compiles them.
 	comm -23 <(test_files | sort) <({ echo "${compiled//"$ROOT"/.}" && files_with '^//go:build race$'; } | sort) |
 		sed 's|$| is compiled by no target: remove its build constraint, or move it into the main module|'
 }

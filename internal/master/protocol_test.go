@@ -22,6 +22,8 @@ func TestOnlyConsecutiveReleasesRunSideBySide(t *testing.T) {
 		version  string
 		accepted bool
 	}{
+		{0, "f21c685", false},
+		{0, "0.0.0-20261001000000.g0c01bd3c", false},
 		{0, "0.5.0", false},
 		{0, "0.6.0", true},
 		{0, "v0.0.0-20270101000000-a443c8be0000", true},

@@ -16,8 +16,8 @@ const Protocol = 2
 // headerProtocol carries the caller's Protocol.
 const headerProtocol = "X-Paddock-Protocol"
 
-// firstProtocolRelease speaks protocol 1, and does not send the number.
-const firstProtocolRelease = "0.6.0"
+// previousRelease speaks the previous Protocol.
+const previousRelease = "0.6.0"
 
 func prepare(r *http.Request) {
 	Propagate(r)
@@ -28,8 +28,9 @@ func prepare(r *http.Request) {
 // request, if it made one, and name is as in "the cubelet of host worker-1".
 func CheckPeer(h http.Header, name, version string) error {
 	protocol, err := strconv.Atoi(h.Get(headerProtocol))
-	if err != nil && !IsEarlier(version, firstProtocolRelease) {
-		protocol = 1
+	unnumbered := strings.HasPrefix(version, "f21c685") || strings.HasPrefix(version, "0.0.0-") // 0.1.0 and 0.2.0
+	if err != nil && !unnumbered && !IsEarlier(version, previousRelease) {
+		protocol = Protocol - 1
 	}
 	if protocol >= Protocol-1 && protocol <= Protocol+1 {
 		return nil

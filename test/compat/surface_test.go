@@ -100,7 +100,8 @@ func TestReleasedSurface(t *testing.T) {
 			}
 			if release {
 				released = today
-				if kind != "protos" { // The previous release's roles and the guests in saved memory need all of these.
+				// The previous release's roles and the guests in saved memory need all protos, and the manual refers to Python's help.
+				if kind != "protos" && kind != "python" {
 					released = readManual(t).shown(today)
 				}
 				check(t, os.WriteFile(path, []byte(released.String()), 0o644))

@@ -103,9 +103,9 @@ func (in *Installation) addTemplates(ctx context.Context) error {
 	at, image, owner := spread(in.Templates+in.Queued, 20*dayUS, hourUS), "{{CONCAT('registry.invalid/image:', i)}}", "{{"+in.ownerSQL()+"}}"
 	const request = `{{'{"writable_layer_size":"64Mi","distribution":"on-demand"} '}}`
 	job := func(first, end int, state, phase, artifact string) rows {
-		return rows{"job", first, end, "", same("{{''}}", "alias error result digest spec plan", same("0", "progress expected_hosts ready_hosts failed_hosts priority private",
+		return rows{"job", first, end, "", same("{{''}}", "alias error result digest spec", same("0", "progress expected_hosts ready_hosts failed_hosts priority private",
 			"id", idSQL("job-", "i"), "template_id", idSQL("tpl-", "i"), "request_id", "{{CONCAT('build-', i)}}", "operation", "'create'", "attempt_no", "1", "retry_of", "''",
-			"state", state, "version", "1", "phase", phase, "error_code", "''", "request", request, "pull", "{{'null'}}", "phase_times", "{{'null'}}", "image_ref", image,
+			"state", state, "version", "1", "phase", phase, "error_code", "''", "request", request, "plan", "{{'null'}}", "pull", "{{'null'}}", "phase_times", "{{'null'}}", "image_ref", image,
 			"artifact_id", artifact, "created_us", at, "changed_us", at, "tenant", owner, "requester", owner)...)}
 	}
 	cached := fmt.Sprintf("(i - i %% %d) / %[1]d", in.Hosts) // which of its host's templates a placement is

@@ -77,8 +77,10 @@ func (svc *Service) want(ctx context.Context, id sandbox.ID) error {
 			return err
 		}
 		s.Want(tx.Now)
-		_, err := sandboxdb.SetMarks(ctx, tx, s)
-		return err
+		if _, err := sandboxdb.SetMarks(ctx, tx, s); err != nil {
+			return err
+		}
+		return sandboxdb.ExtendExpiry(ctx, tx, id, tx.Now) // The wait is a use, so a caller that gives up can try again.
 	})
 }
 

@@ -206,6 +206,7 @@ async def task():
         await stack.enter_async_context(create("popped in a task")._inner)
         return stack.pop_all()
 
+create("entered by hand").__enter__()
 if sys.argv[3] == "generator":
     generator = unfinished()
     last = next(generator)

@@ -48,9 +48,6 @@ for it to keep waiting.
 				var drains []*client.HostDrain
 				err := cli.ForEach(args, func(id string) error {
 					d, err := api.DrainHost(c.Context(), id, client.HostDrainRequest{DeadlineSeconds: int64(timeout / time.Second), Force: force, Move: move})
-					if err == nil && move && d.Move == nil {
-						err = &fault.Error{Code: fault.Unsupported, Message: "host " + id + " is cordoned, but the master does not support --move", Remedy: "upgrade the master"}
-					}
 					if err == nil {
 						cli.Printf(a.Stderr, "host %s: %s\n", id, formatDrain(d))
 						reportItems(a, "  deletes", d.Deletes)

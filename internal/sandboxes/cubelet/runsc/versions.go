@@ -142,8 +142,8 @@ func (d *Driver) UseStore(s Store, reserve int64) error {
 	if !host.IsOwnRunsc(d.build.Version) {
 		return nil
 	}
-	if err := s.keep(d.binary, d.build.Version, reserve); err != nil || slices.Contains(s.Retired(), FirstVersion) {
-		return err
+	if err := s.keep(d.binary, d.build.Version, reserve); err != nil || slices.Contains(s.marked("retired-"), FirstVersion) {
+		return err // A ban is no reason, because the program must still control its running sandboxes.
 	}
 	return ignore.NotExist(s.keep(filepath.Join(filepath.Dir(d.binary), firstProgram), FirstVersion, reserve))
 }

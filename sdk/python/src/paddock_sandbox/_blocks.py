@@ -12,7 +12,7 @@ from ._loop import running_loop
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-_latest_exit: ContextVar[Callable[[], object]] = ContextVar("latest_exit", default=lambda: True)
+_latest_exit: ContextVar[Callable[[], object]] = ContextVar("latest_exit", default=lambda: None)
 
 
 class _Exit:
@@ -36,6 +36,8 @@ def watch_block() -> Callable[[], bool]:
     It must if the block's end is still held, and its thread or task is unfinished. Python itself finishes a generator's blocks.
     """
     held, thread = _latest_exit.get(), threading.current_thread()
+    if held() is None:  # The program has called `__enter__` itself.
+        return lambda: True
     task = asyncio.current_task() if running_loop() else None
 
     def is_open() -> bool:

@@ -148,6 +148,8 @@ class AsyncProcess:
 
     async def close(self) -> None:
         """Kills a command from `start` unless it has ended, and releases the connection."""
+        if self._cleanup:
+            self._cleanup.is_due_at_exit = lambda: True
         if not self._command.done:
             await finish(self._command.stop)
         if self._cleanup:
