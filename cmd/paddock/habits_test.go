@@ -30,6 +30,7 @@ func TestMistakesGetTheNextCommand(t *testing.T) {
 		"sandbox exec s ls -la":                   "`paddock sandbox exec s -- ls ...`",
 		"sandbox exec s sh -e script":             "`paddock sandbox exec s -- sh ...`",
 		"sandbox exec s grep -w word file":        "-- between them",
+		"sandbox exec s git checkout -- file":     "-- between them",
 		"sandbox exec s grep -e PATH file":        "-- between them",
 		"sandbox logs s --since 1h":               "use --tail",
 		"sandbox shell s ls":                      "`paddock sandbox exec",

@@ -136,7 +136,7 @@ func TestShardsWarnOfAFullDisk(t *testing.T) {
 }
 
 func TestShardsRunTheirOwnTests(t *testing.T) {
-	c := newCheckout(t, "one 1 all long test,builds p:\nrest 1 long test .\nfuzz 1 fuzz test .").withoutSetup()
+	c := newCheckout(t, "one 1 all long test,builds p:\nrest 1 all long test .\nfuzz 1 all fuzz test .").withoutSetup()
 	c.addTests("p", "func TestLong(t *testing#T) { tier#Long(t) }", "func TestQuick(t *testing#T) {}")
 	c.addTests("q", "func TestA(t *testing#T) {}", "func TestB(t *testing#T) {}", "func helper(t *testing#T) { tier#Long(t) }",
 		"func FuzzBroken(f *testing#F) {}", "func FuzzGood(f *testing#F) {}")

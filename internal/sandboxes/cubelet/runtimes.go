@@ -137,15 +137,6 @@ func (c *Cubelet) BanRuntime(version string) error {
 	return transferError(runtimeStore(c.dir).Ban(version), "runtime "+version)
 }
 
-// checkBan fails if the driver would refuse memory of this version as retired. A rollback must know that
-// before it stops the sandbox.
-func (c *Cubelet) checkBan(version string) error {
-	if slices.Contains(runtimeStore(c.dir).Banned(), version) {
-		return host.RuntimeRetired(version)
-	}
-	return nil
-}
-
 // applyRetirements catches up with the retirements that happened before this host joined, or while it was cut off.
 func (c *Cubelet) applyRetirements(ctx context.Context, versions []string) {
 	for _, version := range versions {

@@ -49,8 +49,8 @@ func (c *Cubelet) verifySnapshot(ctx context.Context, snap *statestore.Snapshot,
 
 // verifyRollback checks all that a rollback to snap will read.
 func (c *Cubelet) verifyRollback(ctx context.Context, snap *statestore.Snapshot) error {
-	if snap.WithMemory {
-		if err := c.checkBan(runsc.Needs(snap.Runtime)); err != nil {
+	if d, ok := c.drivers[snap.Driver].(*runsc.Driver); ok && snap.WithMemory {
+		if err := d.CheckVersion(snap.Runtime); err != nil {
 			return fmt.Errorf("snapshot %s: %w", snap.ID, err)
 		}
 	}

@@ -373,6 +373,9 @@ func (s *stored) retireRuntime(in *installation) {
 		in.t.Errorf("a resume on the retired runtime: %v", err)
 	}
 	in.run("sandbox", "resume", "--files-only", s.running)
+	if _, err := in.try("sandbox", "rollback", s.running, s.snapshot); err == nil || !strings.Contains(err.Error(), "unchanged") {
+		in.t.Errorf("a rollback to the retired runtime: %v", err)
+	}
 	s.checkState(in, s.running, s.running, false)
 	listed("installed", s.running, "running")
 }

@@ -6,12 +6,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// CheckTakenFlags refuses flags after the first word of command, which were read as paddock's own:
+// CheckTakenFlags refuses flags and -- after the first word of command, which were read as paddock's own:
 // `grep -w word file` would silently become another command.
 func (a *App) CheckTakenFlags(command []string) error {
-	isDash := func(word string) bool { return word == "--" }
-	typed, wanted := slices.DeleteFunc(slices.Clone(a.args), isDash), slices.DeleteFunc(slices.Clone(command), isDash)
-	if len(typed) < len(wanted) || slices.Equal(typed[len(typed)-len(wanted):], wanted) {
+	if slices.Equal(a.args[max(0, len(a.args)-len(command)):], command) {
 		return nil
 	}
 	return &fault.Error{

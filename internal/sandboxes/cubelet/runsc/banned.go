@@ -39,14 +39,6 @@ func (s Store) isBanned(version string) bool {
 	return err == nil
 }
 
-// checkBan fails if the version that wrote the memory image in dir is banned.
-func (d *Driver) checkBan(dir string) error {
-	if version := Needs(d.WrittenBy(dir)); d.store.isBanned(version) {
-		return host.RuntimeRetired(version)
-	}
-	return nil
-}
-
 // RunsOnRetired implements runtime.Driver.
 func (d *Driver) RunsOnRetired(id string) (version string, retired bool) {
 	version = Needs(d.versionOf(id))

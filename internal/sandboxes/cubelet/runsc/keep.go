@@ -127,7 +127,7 @@ func (d *Driver) resumeOrKill(ctx context.Context, id string) error {
 // Restore starts a sandbox from a checkpoint: see runtime.Driver. The name, network, limits
 // and log come from s, and the files from the checkpoint.
 func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (runtime.Process, error) {
-	if err := d.checkBan(dir); err != nil {
+	if err := d.CheckVersion(d.WrittenBy(dir)); err != nil {
 		return runtime.Process{}, err
 	}
 	runsc, err := d.programFor(d.WrittenBy(dir))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
@@ -37,4 +38,18 @@ func (d *Driver) CPUFeatures() []string {
 // Needs implements runtime.Driver.
 func (d *Driver) Needs(dir string) host.Needs {
 	return host.Needs{Runtime: Needs(d.WrittenBy(dir)), CPUFeatures: d.CPUFeatures()}
+}
+
+// CheckVersion fails if memory with a recorded version is known not to load, because the version is banned or missing.
+func (d *Driver) CheckVersion(recorded string) error {
+	switch version := Needs(recorded); {
+	case d.store.isBanned(version):
+		return host.RuntimeRetired(version)
+	case host.IsOwnRunsc(version) && version != d.InstalledVersion() && d.store.Path(version) == "":
+		return &fault.Error{
+			Code: fault.MemoryIncompatible, Message: "this host lacks runtime " + version + ", which has saved the memory",
+			Remedy: "the files remain: use `paddock sandbox resume --files-only`, or commit a snapshot to a template",
+		}
+	}
+	return nil
 }
