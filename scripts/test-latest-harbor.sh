@@ -14,4 +14,4 @@ else
 fi
 say "testing Harbor $("$TEST_HARBOR_VENV/bin/harbor" --version)"
 export TEST_HARBOR_VENV TEST_REAL=1
-"$ROOT/scripts/test.sh" ./test/harnesses -v -timeout 80m -run 'TestHarborBackend(Trials|Faults)|TestHarborBackendLimits/(types|access)'
+"$ROOT/scripts/test.sh" ./test/harnesses -v -timeout 80m -run 'TestHarborTrials|TestBackends/harbor-limits/(types|access)'

@@ -1,5 +1,5 @@
 // Package dockerdiff_test compares `paddock docker` with Debian's Docker, through Docker's own CLI and Python library.
-// `make test-all SHARD=docker-diff` runs it.
+// `make test-all TESTS=test/dockerdiff` runs it.
 package dockerdiff_test
 
 import (
@@ -19,7 +19,7 @@ import (
 // pushImages skips the test outside its shard. Otherwise it starts a registry with the images "plain" and "configured".
 func pushImages(t *testing.T) (registry string) {
 	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs Docker: run make test-all SHARD=docker-diff")
+		t.Skip("needs Docker: run make test-all TESTS=test/dockerdiff")
 	}
 	registry = service.Registry(t)
 	dockerrig.PushBusybox(t, registry+"/plain:1", v1.Config{Cmd: []string{"echo", "the image's command"}})
@@ -48,7 +48,10 @@ func run(t *testing.T, cmd *exec.Cmd) {
 func TestSameAsDocker(t *testing.T) {
 	registry := pushImages(t)
 	engine, seed := dockerrig.Engine(t), tier.Seed(t)
-	sequences := uint64(tier.Size(1, 3, 6))
+	sequences := uint64(1)
+	if tier.Full() {
+		sequences = 6
+	}
 	for i, driver := range []string{"runsc", "oci"} {
 		t.Run(driver, func(t *testing.T) {
 			first := seed + uint64(i)*sequences
@@ -57,9 +60,13 @@ func TestSameAsDocker(t *testing.T) {
 	}
 }
 
-// TestShortCommandsLoseNoByte checks the output and the status of ten thousand commands. Docker's Python library drops
+// TestShortCommandsLoseNoByte checks the output and the status of many commands. Docker's Python library drops
 // output that arrives together with the response's header, so fast commands are the most likely to lose some.
 func TestShortCommandsLoseNoByte(t *testing.T) {
 	registry := pushImages(t)
-	run(t, servePaddock(t, "runsc").Python("short_commands.py", registry+"/plain:1", fmt.Sprint(tier.Seed(t)), fmt.Sprint(tier.Size(200, 1000, 10000))))
+	commands := "1000"
+	if tier.Full() {
+		commands = "10000"
+	}
+	run(t, servePaddock(t, "runsc").Python("short_commands.py", registry+"/plain:1", fmt.Sprint(tier.Seed(t)), commands))
 }

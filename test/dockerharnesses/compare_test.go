@@ -1,5 +1,5 @@
 // Package dockerharnesses_test runs the published packages of harnesses that call Docker, unchanged, on Debian's Docker and
-// on `paddock docker`, and compares their results. `make test-all SHARD='docker-harness*'` runs it.
+// on `paddock docker`, and compares their results. `make test-all TESTS=test/dockerharnesses` runs it.
 package dockerharnesses_test
 
 import (
@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/test/dockerrig"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/testkit"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 var must = testkit.Must
@@ -27,13 +28,23 @@ var must = testkit.Must
 // newRegistry skips the test outside its shard, and otherwise starts a registry that all engines pull from.
 func newRegistry(t *testing.T) string {
 	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("real harnesses: run make test-all SHARD='docker-harness*'")
+		t.Skip("real harnesses: run make test-all TESTS=test/dockerharnesses")
 	}
 	return service.Registry(t)
 }
 
+// The harnesses take turns at the comparison with Docker.
+const (
+	sweBenchTurn = iota
+	miniTurn
+	sweReXTurn
+	openHandsTurn
+	turns
+)
+
 // harness says how to run one harness. It must start more than 2*perHost containers at once.
 type harness struct {
+	turn uint64 // selects the seeds with which it is compared with Docker
 	// prepare writes the harness's input into dir, and returns its command line.
 	prepare func(t *testing.T, dir string) []string
 	// results checks what the harness has left in dir, and returns the part that must be equal on all engines.
@@ -45,7 +56,8 @@ type harness struct {
 	gated bool
 }
 
-// compare runs a harness on Docker, on one Paddock host, and on two small hosts whose master is killed meanwhile.
+// compare runs a harness on two small hosts whose master is killed meanwhile. If the seed selects the harness, or in a
+// full pass, the results must equal those on Docker. A full pass also runs it on one undisturbed host.
 func (h harness) compare(t *testing.T) {
 	var want string
 	run := func(t *testing.T, command func(line []string) *exec.Cmd, meanwhile func(*job)) {
@@ -64,16 +76,19 @@ func (h harness) compare(t *testing.T) {
 			t.Errorf("the results differ from Docker's:\n%s", difference(t, want, got))
 		}
 	}
-	if !t.Run("Docker", func(t *testing.T) {
-		run(t, onDocker(t), func(*job) {})
-	}) {
-		return
+	if tier.Full() || tier.Seed(t)%turns == h.turn {
+		passed := t.Run("Docker", func(t *testing.T) { run(t, onDocker(t), func(*job) {}) })
+		if !passed {
+			return
+		}
 	}
-	t.Run("Paddock", func(t *testing.T) {
-		c := cluster.Start(t, cluster.Options{})
-		run(t, h.onPaddock(t, c), func(*job) {})
-		awaitNoSandboxes(t, c)
-	})
+	if tier.Full() {
+		t.Run("Paddock", func(t *testing.T) {
+			c := cluster.Start(t, cluster.Options{})
+			run(t, h.onPaddock(t, c), func(*job) {})
+			awaitNoSandboxes(t, c)
+		})
+	}
 	t.Run("two full hosts and restarts of the master", func(t *testing.T) {
 		const hostMiB = 3072
 		c := cluster.Start(t, cluster.Options{Hosts: 2, Env: []string{fmt.Sprint("PADDOCK_CAPACITY_MEMORY_MIB=", hostMiB), "PADDOCK_MEM_OVERCOMMIT=1"}})

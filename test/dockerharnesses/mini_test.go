@@ -49,7 +49,7 @@ func TestMiniSWEAgent(t *testing.T) {
 		outputs = append(outputs, map[string]any{"role": "assistant", "content": "", "extra": map[string]any{"actions": []any{map[string]string{"command": command}}}})
 	}
 	harness{
-		perHost: 2,
+		turn: miniTurn, perHost: 2,
 		prepare: func(t *testing.T, dir string) []string {
 			testbed.WriteDataset(t, dir, image, instances)
 			settings, err := json.Marshal(map[string]any{

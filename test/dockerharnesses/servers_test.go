@@ -14,7 +14,7 @@ import (
 
 func TestSWEReX(t *testing.T) {
 	image := testbed.PushServer(t, newRegistry(t), "swe-rex", v1.Config{}, "swerex-remote")
-	withServer("swe-rex", "with_swe_rex.py", image, 2).compare(t)
+	withServer("swe-rex", "with_swe_rex.py", image, 2, sweReXTurn).compare(t)
 }
 
 // TestOpenHands uses an image with the user and the entrypoint of OpenHands' own, but without an editor or a browser.
@@ -23,15 +23,15 @@ func TestOpenHands(t *testing.T) {
 		User: "openhands", WorkingDir: "/home/openhands", Entrypoint: []string{"tini", "--", "python3", "-m", "openhands.agent_server"},
 		Env: append(testbed.Offline(), "LC_ALL=C.UTF-8", "OH_ENABLE_VSCODE=false", "OH_PRELOAD_TOOLS=false"),
 	})
-	withServer("openhands", "with_openhands.py", image, 1).compare(t)
+	withServer("openhands", "with_openhands.py", image, 1, openHandsTurn).compare(t)
 }
 
 // withServer returns a harness that runs its own server in each container. The script saves what each job saw, which
 // must include a test that fails and then passes.
-func withServer(venv, script, image string, perHost int) harness {
+func withServer(venv, script, image string, perHost int, turn uint64) harness {
 	jobs := 2*perHost + 1
 	return harness{
-		perHost: perHost, gated: true,
+		turn: turn, perHost: perHost, gated: true,
 		prepare: func(t *testing.T, dir string) []string {
 			path, err := filepath.Abs(script)
 			must(t, err, os.WriteFile(filepath.Join(dir, "tests.diff"), []byte(testbed.Read(t, "tests.diff")), 0o600))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/dockerharnesses/testbed"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 var sweBenchFlags = []string{"--ignore-cap", "SYS_ADMIN"}
@@ -29,7 +30,11 @@ func TestSWEBench(t *testing.T) {
 		{Name: "inapplicable", Feature: "LastTests", Patch: "inapplicable"}:                 testbed.Error,
 		{Name: "no-answer", Feature: "LastTests"}:                                           testbed.EmptyPatch,
 	}
-	for _, feature := range testbed.Features {
+	features := testbed.Features
+	if !tier.Full() {
+		features = []string{features[tier.Seed(t)%uint64(len(features))]}
+	}
+	for _, feature := range features {
 		verdicts[testbed.Instance{Name: strings.ToLower(feature), Feature: feature, Patch: "right"}] = testbed.Resolved
 	}
 	h := sweBench(image, verdicts)
@@ -66,7 +71,7 @@ func sweBench(image string, verdicts map[testbed.Instance]testbed.Verdict, flags
 		instances = append(instances, i)
 	}
 	return harness{
-		flags: sweBenchFlags, perHost: 2,
+		turn: sweBenchTurn, flags: sweBenchFlags, perHost: 2,
 		prepare: func(t *testing.T, dir string) []string {
 			testbed.WriteDataset(t, dir, image, instances)
 			return testbed.Evaluation(t, len(instances), flags...)

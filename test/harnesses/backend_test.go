@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/test/dockerengine"
+	egress "github.com/paddock-dev/paddock/test/egress/rig"
 	"github.com/paddock-dev/paddock/test/harnesses/rig"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -20,10 +21,22 @@ type backend struct {
 	env   []string
 }
 
-func startBackend(t *testing.T, images map[string]string, settings ...string) backend {
-	sdk := service.PythonSDK(t)
-	c, env := rig.Start(t, images, settings...)
-	return backend{server{c, rig.Registry + "/tasks:latest"}, images, append(env, sdk)}
+// TestBackends has the tests that need Docker inside a sandbox. They share a cluster, because its starter takes long to build.
+func TestBackends(t *testing.T) {
+	needHarnesses(t)
+	images := map[string]string{
+		"tasks": service.Downloaded(t, "harness-image.sh"), "redis": service.Downloaded(t, "image.sh", "redis-server"), "postgres": service.Downloaded(t, "image.sh", "postgresql"),
+	}
+	internet := egress.NewInternet(t)
+	c, env := rig.Start(t, images, internet.Env...)
+	b := backend{server{c, rig.Registry + "/tasks:latest"}, images, append(env, service.PythonSDK(t))}
+
+	t.Run("inspect", b.checkInspect) // It counts the templates that it builds, so it must be the first to use the images.
+	t.Run("harbor-scores", b.checkHarborScores)
+	t.Run("harbor-limits", b.checkHarborLimits)
+	t.Run("inspect-cleanup", b.checkCleanupKeepsToItsTenant) // It shares the starter, which harbor-limits first needs to be private.
+	t.Run("recorded-services", func(t *testing.T) { b.checkRecordedServices(t, internet) })
+	b.checkNoSandboxes(t)
 }
 
 func check(t *testing.T, cmd *exec.Cmd) {

@@ -9,28 +9,25 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/harnesses/rig"
-	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const harborBackend = "paddock_sandbox.harbor:PaddockEnvironment"
 
-func startHarborBackend(t *testing.T) backend {
-	needHarnesses(t)
-	return startBackend(t, map[string]string{
-		"tasks": service.Downloaded(t, "harness-image.sh"), "redis": service.Downloaded(t, "image.sh", "redis-server"), "postgres": service.Downloaded(t, "image.sh", "postgresql"),
-	})
-}
-
-// Under Docker and under Paddock, each right solution scores 1 and each wrong one 0.
-func TestHarborBackendScores(t *testing.T) {
-	b := startHarborBackend(t)
-	tasks := merge(simpleTasks, dockerTasks, composeTasks)
-	t.Run("docker", func(t *testing.T) {
-		docker := b.startDocker(t)
-		b.expectScores(t, docker, "docker", tasks, 1)
-		b.expectScores(t, docker, "docker", solvedWrongly(tasks), 0)
-	})
+// checkHarborScores checks that each right solution scores 1 and each wrong one 0. Only a change of the tasks or
+// of the pins can change the scores under Docker, so only a full pass checks those.
+func (b backend) checkHarborScores(t *testing.T) {
+	withServices := sample(t, 1, composeTasks)
+	tasks := merge(sample(t, 3, merge(simpleTasks, dockerTasks)), withServices)
+	if tier.Full() {
+		t.Run("docker", func(t *testing.T) {
+			docker := b.startDocker(t)
+			b.expectScores(t, docker, "docker", tasks, 1)
+			b.expectScores(t, docker, "docker", solvedWrongly(tasks), 0)
+		})
+	}
 	t.Run("paddock", func(t *testing.T) {
+		earlier := b.composeTemplates(t)
 		b.expectScores(t, b.onPaddock, harborBackend, tasks, 1)
 		built := b.countTemplates(t)
 		b.expectScores(t, b.onPaddock, harborBackend, solvedWrongly(tasks), 0)
@@ -38,16 +35,20 @@ func TestHarborBackendScores(t *testing.T) {
 		if now := b.countTemplates(t); now != built {
 			t.Errorf("the later jobs built %d templates again", now-built)
 		}
-		b.checkNoCredentials(t)
+		added := slices.DeleteFunc(b.composeTemplates(t), func(alias string) bool { return slices.Contains(earlier, alias) })
+		if len(added) == 0 || (tier.Full() && len(added) != len(withServices)-1) { // Two tasks have the same images.
+			t.Errorf("%d templates for %d Compose tasks", len(added), len(withServices))
+		}
+		b.checkNoCredentials(t, added)
 	})
-	b.checkNoSandboxes(t)
 }
 
-func TestHarborBackendLimits(t *testing.T) {
-	b := startHarborBackend(t)
+func (b backend) checkHarborLimits(t *testing.T) {
 	t.Run("types", func(t *testing.T) { checkTypes(t, "common", "harbor") })
 	t.Run("access", b.checkAccess)
-	t.Run("policies", func(t *testing.T) { b.expectScores(t, b.onPaddock, harborBackend, merge(policyTasks, backendTasks), 1) })
+	t.Run("policies", func(t *testing.T) {
+		b.expectScores(t, b.onPaddock, harborBackend, sample(t, 2, merge(policyTasks, backendTasks)), 1)
+	})
 	t.Run("refusals", func(t *testing.T) { b.expectErrors(t, refusedTasks) })
 	t.Run("gpu", func(t *testing.T) {
 		dir := b.writeTasks(t, map[string]task{"gpu": {config: "[environment]\ngpus = 1"}})
@@ -66,7 +67,6 @@ func TestHarborBackendLimits(t *testing.T) {
 		k.instruction = "paddock tenant set team --grant capabilities"
 		b.expectErrors(t, map[string]task{"no-grant": k})
 	})
-	b.checkNoSandboxes(t)
 }
 
 func (b backend) expectScores(t *testing.T, launch launcher, name string, tasks map[string]task, want float64) {
@@ -89,7 +89,7 @@ func (b backend) expectErrors(t *testing.T, tasks map[string]task) {
 	}
 }
 
-// scoreThroughRestarts kills and restarts the server whenever five more trials have a sandbox.
+// scoreThroughRestarts kills and restarts the server whenever another third of the trials has a sandbox.
 func (b backend) scoreThroughRestarts(t *testing.T, tasks map[string]task) {
 	c, dir := b.For(t), b.writeTasks(t, tasks)
 	var out strings.Builder
@@ -109,7 +109,7 @@ func (b backend) scoreThroughRestarts(t *testing.T, tasks map[string]task) {
 			for _, s := range running {
 				seen[s.Labels["trial"]] = true
 			}
-			if len(seen) > 5*restarts {
+			if 3*len(seen) > len(tasks)*restarts {
 				restarts++
 				c.Up()
 			}
@@ -123,18 +123,24 @@ func (b backend) scoreThroughRestarts(t *testing.T, tasks map[string]task) {
 	}
 }
 
-// checkNoCredentials searches the template of each Compose task for the registry's login.
-func (b backend) checkNoCredentials(t *testing.T) {
-	c := b.For(t)
+// composeTemplates returns the aliases of the templates that the backends have built for Compose projects.
+func (b backend) composeTemplates(t *testing.T) (aliases []string) {
 	templates, err := b.Master.ListTemplates(t.Context(), client.TemplateQuery{})
-	c.Check(err)
-	templates = slices.DeleteFunc(templates, func(template client.Template) bool { return !strings.HasPrefix(template.Alias, "eval-compose-") })
-	if len(templates) != len(composeTasks)-1 { // two tasks have the same images
-		t.Fatalf("%d templates for %d Compose tasks", len(templates), len(composeTasks))
+	b.For(t).Check(err)
+	for _, template := range templates {
+		if strings.HasPrefix(template.Alias, "eval-compose-") {
+			aliases = append(aliases, template.Alias)
+		}
 	}
+	return aliases
+}
+
+// checkNoCredentials searches templates for the registry's login.
+func (b backend) checkNoCredentials(t *testing.T, templates []string) {
+	c := b.For(t)
 	for _, template := range templates {
 		// The images' own files are too many to search.
-		c.MustSlowly("", "sandbox", "run", template.Alias, "--user", "root", "--", "sh", "-c",
+		c.MustSlowly("", "sandbox", "run", template, "--user", "root", "--", "sh", "-c",
 			`rg --files-with-matches -uuu -e "$1" -e "$2" --glob '!**/diff/usr' /root /home /etc /run /tmp /var/tmp /var/log /var/lib/docker /srv >&2; test $? = 1`, "sh", rig.Password, rig.Login())
 	}
 }

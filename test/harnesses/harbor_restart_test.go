@@ -13,11 +13,11 @@ import (
 )
 
 // The server keeps a registry's login only in memory, so a restart ends a build that has one. The backend submits it again.
-func TestHarborBackendFaultsOfAPrivateBuild(t *testing.T) {
-	b, logins := startWithoutDocker(t), t.TempDir()
+func (b backend) checkInterruptedPrivateBuild(t *testing.T) {
+	logins := t.TempDir()
 	config := fmt.Sprintf(`{"auths": {%q: {"auth": %q}}}`, b.Registry, rig.Login())
-	b.Check(os.WriteFile(filepath.Join(logins, "config.json"), []byte(config), 0o600))
-	b.env = append(b.env, "DOCKER_CONFIG="+logins)
+	b.For(t).Check(os.WriteFile(filepath.Join(logins, "config.json"), []byte(config), 0o600))
+	b.env = append(slices.Clone(b.env), "DOCKER_CONFIG="+logins)
 	for _, ending := range []string{"stopped", "killed"} {
 		t.Run(ending, func(t *testing.T) {
 			tasks := map[string]task{ending: {dockerfile: "RUN sleep 10; touch /" + ending, solution: "true", check: "test -e /" + ending}}

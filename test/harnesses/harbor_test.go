@@ -3,10 +3,12 @@ package harnesses_test
 import (
 	"fmt"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func (s server) harbor(t *testing.T) {
-	tasks := merge(simpleTasks, policyTasks)
+	tasks := merge(sample(t, 2, simpleTasks), sample(t, 1, policyTasks))
 	s.oracle(t, tasks, 1, "2")
 
 	before := s.countTemplates(t)
@@ -19,7 +21,11 @@ func (s server) harbor(t *testing.T) {
 // The host holds four of these tasks. They are long enough that some creates outlast their wait.
 func TestHarborBeyondCapacity(t *testing.T) {
 	s, many := start(t, "PADDOCK_CAPACITY_CPU_MILLI=2000"), map[string]task{}
-	for i := range 40 {
+	count := 20
+	if tier.Full() {
+		count = 40
+	}
+	for i := range count {
 		many[fmt.Sprint("task-", i)] = task{
 			instruction: "Write the task's number to /tmp/answer.",
 			config:      "[environment]\ndocker_image = \"IMAGE\"\ncpus = 1\nmemory_mb = 512",

@@ -51,15 +51,17 @@ func (b backend) runWithHarbor(t *testing.T, script string, args ...string) {
 	check(t, b.onPaddock(t, t.TempDir(), "common", "python", append([]string{path, b.image}, args...)...))
 }
 
-// Whichever of Harbor's calls a fault precedes, the trial gets the right score or an error.
-func TestHarborBackendFaults(t *testing.T) {
+// TestHarborTrials interferes with single trials of Paddock's backend.
+func TestHarborTrials(t *testing.T) {
 	b := startWithoutDocker(t)
-	b.runWithHarbor(t, "with_harbor_faults.py", "1", "0")
+	// Whichever of Harbor's calls a fault precedes, the trial gets the right score or an error.
+	t.Run("faults", func(t *testing.T) { b.runWithHarbor(t, "with_harbor_faults.py", "1", "0") })
+	t.Run("checks", b.checkTrials)
 	b.checkNoSandboxes(t)
+	t.Run("private-build", b.checkInterruptedPrivateBuild) // The sandbox of a killed build remains until it expires.
 }
 
-func TestHarborBackendTrials(t *testing.T) {
-	b := startWithoutDocker(t)
+func (b backend) checkTrials(t *testing.T) {
 	// The checks of a group run at the same time. Those that change variables or hold a builder run alone.
 	for _, group := range []string{
 		"head_start times ignored_settings links large_downloads blocked_connections ports_of_a_name agent_timeouts",
@@ -69,5 +71,4 @@ func TestHarborBackendTrials(t *testing.T) {
 	} {
 		b.runWithHarbor(t, "with_harbor_trials.py", strings.Fields(group)...)
 	}
-	b.checkNoSandboxes(t)
 }

@@ -50,6 +50,7 @@ func TestHarnesses(t *testing.T) {
 		c.For(t).MustSlowly(c.Dir, "tpl", "starter", "base")
 		t.Run("openai-agents", func(t *testing.T) { s.script(t, "openai-agents", "with_openai_agents.py") })
 		t.Run("langchain", func(t *testing.T) { s.script(t, "common", "with_langchain.py") })
+		t.Run("suites", s.checkProviderSuites)
 	})
 	s.checkNoSandboxes(t)
 }

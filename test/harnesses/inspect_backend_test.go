@@ -11,9 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-func TestInspectBackend(t *testing.T) {
-	needHarnesses(t)
-	b := startBackend(t, map[string]string{"redis": service.Downloaded(t, "image.sh", "redis-server")})
+func (b backend) checkInspect(t *testing.T) {
 	t.Run("types", func(t *testing.T) { checkTypes(t, "suite-inspect", "inspect") })
 	t.Run("evaluation", func(t *testing.T) {
 		script, err := filepath.Abs("with_inspect_backend.py")
@@ -35,32 +33,34 @@ func TestInspectBackend(t *testing.T) {
 		b.For(t).Check(err)
 		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, rig.Registry))
 	})
-	t.Run("evals", b.compareComposeFiles)
-	t.Run("cleanup", b.checkCleanupKeepsToItsTenant)
-	t.Run("self-check", func(t *testing.T) {
-		const one = "services:\n  default:\n    image: " + rig.Registry + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"
-		const withCompose = one + "    hostname: needs-docker\n"
-		// The host name only makes Paddock use Compose, so one run under Docker is the reference for both files.
-		reference := b.selfCheck(t, b.startDocker(t), "docker", one)
-		for _, compose := range []string{one, withCompose} {
-			for name, problem := range b.selfCheck(t, b.onPaddock, "paddock", compose) {
-				if reference[name] == "" {
-					t.Errorf("%s passes only under Docker: %s", name, problem)
-				}
-			}
+	const one = "services:\n  default:\n    image: " + rig.Registry + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"
+	for name, compare := range sample(t, 1, map[string]func(*testing.T){
+		"evals":              b.compareComposeFiles,
+		"self-check":         func(t *testing.T) { b.compareSelfChecks(t, one) },
+		"self-check-compose": func(t *testing.T) { b.compareSelfChecks(t, one+"    hostname: needs-docker\n") }, // Only Compose can set a host name.
+	}) {
+		t.Run(name, compare)
+	}
+}
+
+// compareSelfChecks checks that each case of Inspect's suite that passes under Docker passes under Paddock.
+func (b backend) compareSelfChecks(t *testing.T, compose string) {
+	reference := b.selfCheck(t, b.startDocker(t), "docker", compose)
+	for name, problem := range b.selfCheck(t, b.onPaddock, "paddock", compose) {
+		if reference[name] == "" {
+			t.Errorf("%s passes only under Docker: %s", name, problem)
 		}
-	})
-	b.checkNoSandboxes(t)
+	}
 }
 
 // checkCleanupKeepsToItsTenant runs Inspect's cleanup with the operator's key, while another tenant has a sample too.
 func (b backend) checkCleanupKeepsToItsTenant(t *testing.T) {
 	c := b.For(t)
-	c.Must("tenant", "create", "team")
-	c.Must("tenant", "set", "team", "--grant", "capabilities")
+	c.Must("tenant", "create", "neighbor")
+	c.Must("tenant", "set", "neighbor", "--grant", "capabilities")
 	c.Must("tpl", "share", "docker")
 	c.Must("sandbox", "create", "docker", "--label", "harness=inspect")
-	other := strings.TrimSpace(c.Must("sandbox", "create", "docker", "--label", "harness=inspect", "--as-tenant", "team"))
+	other := strings.TrimSpace(c.Must("sandbox", "create", "docker", "--label", "harness=inspect", "--as-tenant", "neighbor"))
 	check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "inspect", "sandbox", "cleanup", "paddock"))
 	left, err := b.Master.ListSandboxes(t.Context(), client.SandboxQuery{States: []string{client.SandboxRunning}})
 	c.Check(err)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // task is a task for Harbor. IMAGE stands for the base image, and REGISTRY for the registry of the services' images.
@@ -46,6 +47,19 @@ func merge(sets ...map[string]task) map[string]task {
 		maps.Copy(all, set)
 	}
 	return all
+}
+
+// sample returns all cases in a full pass. Otherwise it returns n of them, and the next seed selects the next n.
+func sample[T any](t *testing.T, n int, cases map[string]T) map[string]T {
+	if tier.Full() {
+		return cases
+	}
+	names, chosen := slices.Sorted(maps.Keys(cases)), map[string]T{}
+	for i := range n {
+		name := names[(int(tier.Seed(t))*n+i)%len(names)]
+		chosen[name] = cases[name]
+	}
+	return chosen
 }
 
 func solvedWrongly(tasks map[string]task) map[string]task {

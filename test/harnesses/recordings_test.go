@@ -1,7 +1,6 @@
 package harnesses_test
 
 import (
-	"cmp"
 	"compress/gzip"
 	"crypto/rand"
 	"fmt"
@@ -21,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/test/harnesses/rig"
 	"github.com/paddock-dev/paddock/test/ociimage"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const mirrorURL = "https://mirror." + egress.Domain
@@ -127,14 +127,13 @@ func TestRecordings(t *testing.T) {
 	b.checkNoSandboxes(t)
 }
 
-// A service downloads a file when it starts, and the main container installs packages with apt and pip.
-func TestRecordingsOfServices(t *testing.T) {
-	needHarnesses(t)
-	internet, mux := egress.NewInternet(t), http.NewServeMux()
+// checkRecordedServices has a service download a file when it starts, and the main container install packages with apt and pip.
+func (b backend) checkRecordedServices(t *testing.T, internet *egress.Internet) {
+	b.Cluster = b.For(t)
+	mux := http.NewServeMux()
 	mux.Handle("/", internet.Packages())
 	mux.HandleFunc("/random/", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, rand.Text()) })
 	internet.Serve(mux)
-	b := startBackend(t, map[string]string{"tasks": service.Downloaded(t, "harness-image.sh")}, internet.Env...)
 	b.AddTemplate("base", b.image, "--writable-layer-size", "64Mi", "--registry-username", "tester", "--registry-password", rig.Password)
 	b.Must("volume", "create", "tasks", "--size", "128Mi")
 	withService := func(tested string) map[string]task {
@@ -154,15 +153,14 @@ volumes: {data: {}}`,
 	got["services"].expect(t, "replay", 1)
 	_, got = b.runFrozen(t, "replay=tasks", withService("b"))
 	got["services"].expectError(t, mirrorURL+"/random/b")
-	b.checkNoSandboxes(t)
 }
 
 // Trials that install real packages score the same on two hosts that cannot reach the mirror.
 func TestManyReplayedTrials(t *testing.T) {
 	needHarnesses(t)
-	trials, err := strconv.Atoi(cmp.Or(os.Getenv("TEST_TRIALS"), "100"))
-	if err != nil || trials < 4 {
-		t.Fatal("TEST_TRIALS must be a number of at least 4")
+	trials := 4
+	if tier.Full() {
+		trials = 100
 	}
 	internet := egress.NewInternet(t)
 	internet.Serve(internet.Packages())

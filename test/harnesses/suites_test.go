@@ -16,18 +16,17 @@ const (
 
 // suites are the tests that frameworks publish for providers of sandboxes. Only a test that E2B itself
 // cannot pass is excused. The reasons come from reading envd 0.6.13 and the adapters.
-var suites = []struct {
-	name    string
+var suites = map[string]struct {
 	tests   int
 	options []string
 	excused map[string]string
 }{
-	{name: "langchain", tests: 86, options: []string{"-o", "asyncio_mode=auto"}},
-	{name: "pydantic", tests: 48, excused: map[string]string{
+	"langchain": {tests: 86, options: []string{"-o", "asyncio_mode=auto"}},
+	"pydantic": {tests: 48, excused: map[string]string{
 		"test_permission_denied_uses_builtin_error":                    filesAsRoot,
 		"test_native_realpath_keeps_the_working_dir_and_missing_names": "the adapter has no native realpath, so the suite skips it",
 	}},
-	{name: "inspect", tests: 50, options: []string{"-o", "asyncio_mode=auto"}, excused: map[string]string{
+	"inspect": {tests: 50, options: []string{"-o", "asyncio_mode=auto"}, excused: map[string]string{
 		"test_read_file_not_allowed":                        filesAsRoot,
 		"test_write_text_file_without_permissions":          filesAsRoot,
 		"test_write_binary_file_without_permissions":        filesAsRoot,
@@ -59,12 +58,11 @@ func (c junitCase) problem() string {
 	return ""
 }
 
-func TestProviderSuites(t *testing.T) {
-	s := start(t)
-	s.MustSlowly(s.Dir, "tpl", "starter", "base")
-	for _, suite := range suites {
-		t.Run(suite.name, func(t *testing.T) {
-			cases := s.pytest(t, suite.name, suite.options)
+// checkProviderSuites needs the starter base.
+func (s server) checkProviderSuites(t *testing.T) {
+	for framework, suite := range sample(t, 1, suites) {
+		t.Run(framework, func(t *testing.T) {
+			cases := s.pytest(t, framework, suite.options)
 			passed, excused := 0, 0
 			for _, c := range cases {
 				name, _, _ := strings.Cut(c.Name, "[")
@@ -86,7 +84,6 @@ func TestProviderSuites(t *testing.T) {
 			}
 		})
 	}
-	s.checkNoSandboxes(t)
 }
 
 func (s server) pytest(t *testing.T, suite string, options []string) []junitCase {
