@@ -106,11 +106,11 @@ func TestAPI(t *testing.T) {
 			name, sdk, file string
 			vars            map[string]string
 		}{
-			{"2.68.0 by domain", "e2b-next", "sdk.mjs", byDomain},
+			{"2.70.0 by domain", "e2b-next", "sdk.mjs", byDomain},
 			{"2.51.0 by domain", "e2b", "core.mjs", byDomain},
 			{"2.51.0 by URLs", "e2b", "core.mjs", byURL},
-			{"2.68.0 by URLs", "e2b-next", "core.mjs", byURL},
-			{"builds with 2.68.0 by domain", "e2b-next", "builds.mjs", byDomain},
+			{"2.70.0 by URLs", "e2b-next", "core.mjs", byURL},
+			{"builds with 2.70.0 by domain", "e2b-next", "builds.mjs", byDomain},
 			{"builds with 2.51.0 and the CLI by URLs", "e2b", "builds.mjs", byURL},
 			{"secrets", "e2b-next", "secrets.mjs", byDomain},
 			{"volumes", "e2b-next", "volumes.mjs", byDomain},
