@@ -33,20 +33,21 @@ func (b backend) checkInspect(t *testing.T) {
 		b.For(t).Check(err)
 		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, rig.Registry))
 	})
-	const one = "services:\n  default:\n    image: " + rig.Registry + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"
 	for name, compare := range sample(t, 1, map[string]func(*testing.T){
 		"evals":              b.compareComposeFiles,
-		"self-check":         func(t *testing.T) { b.compareSelfChecks(t, one) },
-		"self-check-compose": func(t *testing.T) { b.compareSelfChecks(t, one+"    hostname: needs-docker\n") }, // Only Compose can set a host name.
+		"self-check":         func(t *testing.T) { b.compareSelfChecks(t, "") },
+		"self-check-compose": func(t *testing.T) { b.compareSelfChecks(t, "    hostname: needs-docker\n") }, // It makes Paddock use Compose.
 	}) {
 		t.Run(name, compare)
 	}
 }
 
 // compareSelfChecks checks that each case of Inspect's suite that passes under Docker passes under Paddock.
-func (b backend) compareSelfChecks(t *testing.T, compose string) {
+// Under Paddock, the service also has the further settings.
+func (b backend) compareSelfChecks(t *testing.T, further string) {
+	const compose = "services:\n  default:\n    image: " + rig.Registry + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"
 	reference := b.selfCheck(t, b.startDocker(t), "docker", compose)
-	for name, problem := range b.selfCheck(t, b.onPaddock, "paddock", compose) {
+	for name, problem := range b.selfCheck(t, b.onPaddock, "paddock", compose+further) {
 		if reference[name] == "" {
 			t.Errorf("%s passes only under Docker: %s", name, problem)
 		}
