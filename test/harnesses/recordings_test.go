@@ -26,10 +26,11 @@ import (
 const mirrorURL = "https://mirror." + egress.Domain
 
 // downloading returns a task whose solution and tests each download a file, and which passes if both get the same.
+// The solution always exits with 0, because Harbor records only the first error of a trial, and counts another status as one.
 func downloading(solved, tested string) task {
 	return task{
 		config:   "[environment]\ndocker_image = \"IMAGE\"",
-		solution: "curl -fo /tmp/answer " + mirrorURL + "/" + solved,
+		solution: "curl -fo /tmp/answer " + mirrorURL + "/" + solved + " || true",
 		check:    "curl -X POST " + mirrorURL + "/audit\ncurl -fo /tmp/wanted " + mirrorURL + "/" + tested + "\ncmp /tmp/answer /tmp/wanted",
 	}
 }
