@@ -22,7 +22,7 @@ generated() (
 	done
 )
 tidy() {
-	for dir in . tools tools/nfpm tools/runsc/previous; do (cd $dir && go mod tidy -diff) || return 1; done
+	for dir in . tools tools/nfpm tools/runsc/old/*; do (cd $dir && go mod tidy -diff) || return 1; done
 	gvisor_go go -C tools/runsc mod tidy -diff
 }
 interpreter() (

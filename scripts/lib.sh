@@ -102,9 +102,11 @@ await() {
 # module proxy. No other version will do: gVisor's assembly has offsets into the Go runtime's structs.
 gvisor_go() { GOTOOLCHAIN=go$(sed -n 's/^go //p' "$ROOT/tools/runsc/go.mod") "$@"; }
 
-# old_go COMMAND...: runs a command with the Go that tools/runsc/previous/go.mod names as its toolchain.
-# The gVisor of releases 0.1.0 and 0.2.0 reads the Go runtime's private structs, so it stays with the series that it was written for.
-old_go() { GOTOOLCHAIN=$(sed -n 's/^toolchain //p' "$ROOT/tools/runsc/previous/go.mod") "$@"; }
+# OLD_RUNTIMES are the directories of tools/runsc/old. Each is named after the last release that had its gVisor.
+OLD_RUNTIMES=(0.2 0.6)
+
+# old_go NAME COMMAND...: runs a command with the Go that an old gVisor was written for, as gvisor_go does.
+old_go() { GOTOOLCHAIN=$(sed -n 's/^go /go/p; s/^toolchain //p' "$ROOT/tools/runsc/old/$1/go.mod" | tail -n 1) "${@:2}"; }
 
 # runsc_stamp TREE: identifies the gVisor that a source tree builds.
 runsc_stamp() {

@@ -115,7 +115,7 @@ make_sbom() {
 	cp -al "$staged" "$work/sbom"
 	[ "${CONSOLE:-}" = off ] || cp "$ROOT/web/package-lock.json" "$work/sbom/"
 	# Syft finds no version for the patched gVisor.
-	(cd "$ROOT/tools" && cp --parents runsc/go.mod runsc/previous/go.mod "$work/sbom/")
+	(cd "$ROOT/tools" && cp --parents runsc/go.mod runsc/old/*/go.mod "$work/sbom/")
 	if has_microvm; then # scanners need the release to look up a Debian package
 		mkdir -p "$work"/sbom/{etc,var/lib/dpkg}
 		cat "$staged_microvm"/bin/*/packages >"$work/sbom/var/lib/dpkg/status"

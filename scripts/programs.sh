@@ -70,27 +70,34 @@ provide_programs() {
 	provide_balancers
 }
 
-# provide_runtime [old]: builds gVisor into bin/runsc, or that of 0.1.0 and 0.2.0 into bin/runsc-old, once for each version of its sources.
+# provide_runtime [NAME]: builds gVisor into bin/runsc, or one of OLD_RUNTIMES into bin/runsc-NAME, once for each version of its sources.
 provide_runtime() {
-	local runsc=$ROOT/bin/runsc${1:+-old} pin
+	local runsc=$ROOT/bin/runsc${1:+-$1} pin
 	pin=$(runsc_stamp "$ROOT")
 	[[ ! -x $runsc || $(cat "$runsc.stamp" 2>/dev/null) != "$pin" ]] || return 0
 	mkdir -p "$ROOT/bin"
-	quiet "gVisor" "$ROOT/scripts/runsc.sh" "$@" "$runsc.new"
+	quiet "gVisor" "$ROOT/scripts/runsc.sh" ${1:+old "$1"} "$runsc.new"
 	rm -f "$runsc.stamp" # it may be a link to another checkout's
 	mv -f "$runsc.new" "$runsc"
 	echo "$pin" >"$runsc.stamp"
 }
 
-# provide_runtime_of_data builds bin/runsc-old if the data directory has sandboxes or saved memory
-# that need it. It asks bin/paddock, which lists no runtimes on a machine where Paddock has never run.
+provide_old_runtimes() {
+	local name
+	for name in "${OLD_RUNTIMES[@]}"; do provide_runtime "$name"; done
+}
+
+# provide_runtime_of_data builds each old runtime that the data directory needs and lacks.
+# It asks bin/paddock, which lists no runtimes on a machine where Paddock has never run.
 provide_runtime_of_data() {
-	local version listed
-	version=paddock-$(awk '$1 == "gvisor.dev/gvisor" { print $2 }' "$ROOT/tools/runsc/previous/go.mod")
+	local name version listed
 	listed=$("$ROOT/bin/paddock" runtime list 2>/dev/null) || return 0
-	[[ $listed =~ $version\ +missing ]] || return 0
-	say "the data directory has sandboxes or snapshots from 0.1.0 or 0.2.0, so their gVisor is built too"
-	provide_runtime old
+	for name in "${OLD_RUNTIMES[@]}"; do
+		version=paddock-$(awk '$1 == "gvisor.dev/gvisor" { print $2 }' "$ROOT/tools/runsc/old/$name/go.mod")
+		[[ $listed =~ $version\ +missing ]] || continue
+		say "the data directory has memory that needs the gVisor of release $name.0, so that is built too"
+		provide_runtime "$name"
+	done
 }
 
 # provide_console_modules only warns if Node or npm's registry is out of reach, because Paddock works without its web console.

@@ -23,7 +23,7 @@ release() {
 			quiet "$program of release $name" env -C "$tree" CGO_ENABLED=0 GOFLAGS="$COMPILE_FLAGS -mod=readonly" \
 				go build -ldflags "-s -w -X main.version=$name" -o bin/ "./cmd/$program"
 		else
-			old_go quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
+			old_go 0.2 quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
 		fi
 		mv -f "$tree/bin/$program" "$out/$program.new" # a move between file systems is not atomic
 		mv -f "$out/$program.new" "$out/$program"
@@ -36,7 +36,7 @@ release 0.6.0 a443c8bebbbe4a8d6ebc78c74a79977091a7b18d "$TOOLS/released-a443c8be
 release 0.5.0 a419365f6ee6df9718dcc946e76f41f402dd60bd "$TOOLS/released-a419365f" paddock paddock-guest paddock-vminit runsc
 
 # The others get Go 1.26, as they did when they were released. That also tests data that an older standard library wrote.
-old_go release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" paddock paddock-guest paddock-vminit runsc
-old_go release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
-old_go release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc
-old_go release 0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released" paddock paddock-guest runsc
+old_go 0.2 release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" paddock paddock-guest paddock-vminit runsc
+old_go 0.2 release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
+old_go 0.2 release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc
+old_go 0.2 release 0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released" paddock paddock-guest runsc

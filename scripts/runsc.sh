@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds and edits the pinned gVisor with the patches of tools/runsc/patches: see docs/gvisor.md.
 #   runsc.sh /PATH            builds runsc into that file; SPEEDUPS=off leaves out the speed patches
-#   runsc.sh old /PATH        builds the runsc of tools/runsc/previous, which only the memory of 0.1.0 and 0.2.0 needs
+#   runsc.sh old NAME /PATH   builds the runsc of tools/runsc/old/NAME, which only the memory of earlier releases needs
 #   runsc.sh open DIR         creates a Git repository with upstream's tree and one commit for each patch
 #   runsc.sh export DIR       replaces the patches by that repository's commits
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -86,10 +86,13 @@ compile() {
 }
 
 build_old() {
-	local pin=$pin/previous
+	local pin=$pin/old/$1
 	patched_module "$work/old"
-	: >gvisor/runsc/checkpointgofer/checkpointgofer.bin # a large prebuilt program, for images in Google Cloud Storage
-	compile "$1"
+	case $1 in
+	0.2) : >gvisor/runsc/checkpointgofer/checkpointgofer.bin ;; # a large prebuilt program, for images in Google Cloud Storage
+	0.6) : >gvisor/runsc/bundled.gz ;;                          # where that release embedded 0.2
+	esac
+	compile "$2"
 }
 
 build_current() {
@@ -102,7 +105,7 @@ build_current() {
 case $#:${1:-}:${2:-} in
 2:open:*) gvisor_go open_tree "$2" ;;
 2:export:*) export_tree "$2" ;;
-2:old:/*) old_go build_old "$2" ;;
+3:old:*) old_go "$2" build_old "$2" "$3" ;;
 1:/*) gvisor_go build_current "$1" ;;
-*) die "usage: runsc.sh [old] /PATH | open DIR | export DIR" ;;
+*) die "usage: runsc.sh [old NAME] /PATH | open DIR | export DIR" ;;
 esac

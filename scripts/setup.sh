@@ -7,7 +7,7 @@
 #   run: what `make build` provides, which is enough for `make demo`, `make up` and `make test`
 #   core: for `make test-core`; test: for `make test-integration`; bench, check, docs: for the targets with those names
 #   bench-offline: bench, with all that the benchmarks would otherwise download when they first run
-#   old-runtime: the gVisor of 0.1.0 and 0.2.0, as bin/runsc-old
+#   old-runtime: the gVisors of earlier releases, as bin/runsc-0.*
 #   release: the newest release; releases: all of them, and old-runtime; mysql: MySQL 8; builds: the image with build tools
 #   kernels: the packages of the code interpreter with R and Java
 #   compilers: the packages of `base --with build`, and sources for it to compile
@@ -33,9 +33,9 @@ levels='run|core|old-runtime|microvm|ui|real|team|harnesses|everyday|downloads|l
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 case $level in
-old-runtime) provide_runtime old; exit ;;
-release) exec "$ROOT/scripts/released.sh" ;;
-releases) provide_runtime old; exec "$ROOT/scripts/released.sh" all ;;
+old-runtime) provide_old_runtimes; exit ;;
+release) provide_runtime 0.6; exec "$ROOT/scripts/released.sh" ;;
+releases) provide_old_runtimes; exec "$ROOT/scripts/released.sh" all ;;
 mysql) from_conda mysql mysql-server=8.4.2 mysql-client=8.4.2; exit ;;
 builds) quiet "image with build tools" "$ROOT/scripts/tools-image.sh"; exit ;;
 kernels) provide_python; quiet "kernels for R and Java" "$ROOT/scripts/debian-mirror.sh" kernels; exit ;;

@@ -8,15 +8,18 @@ ARCH=${ARCH:-$native}
 [[ $ARCH = amd64 || $ARCH = arm64 ]] || die "ARCH is '$ARCH': use amd64 or arm64"
 export VERSION ARCH
 console=$ROOT/internal/frontends/console/dist/app
-programs=(paddock paddock-guest paddock-vminit runsc runsc-old)
+programs=(paddock paddock-guest paddock-vminit runsc "${OLD_RUNTIMES[@]/#/runsc-}")
 
 # build_programs DIR
 build_programs() {
+	local name
 	"$ROOT/scripts/console.sh" build
 	quiet "paddock for $ARCH" env -C "$ROOT" CGO_ENABLED=0 GOOS=linux GOARCH="$ARCH" \
 		go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o "$1/" ./cmd/paddock ./cmd/paddock-guest ./cmd/paddock-vminit
 	quiet "gVisor for $ARCH" env GOOS=linux GOARCH="$ARCH" PACKAGE_VERSION="$VERSION" "$ROOT/scripts/runsc.sh" "$1/runsc"
-	quiet "the old gVisor for $ARCH" env GOOS=linux GOARCH="$ARCH" "$ROOT/scripts/runsc.sh" old "$1/runsc-old"
+	for name in "${OLD_RUNTIMES[@]}"; do
+		quiet "gVisor of $name.0 for $ARCH" env GOOS=linux GOARCH="$ARCH" "$ROOT/scripts/runsc.sh" old "$name" "$1/runsc-$name"
+	done
 }
 
 # modules DIR PACKAGE...: prints the path, version and directory of each module that the packages link.
@@ -41,12 +44,13 @@ licences() {
 
 # notices: prints the licences of everything that is linked into the programs.
 notices() {
-	local list
-	list=$(modules "$ROOT" ./cmd/... && gvisor_go modules "$ROOT/tools/runsc" tool && old_go modules "$ROOT/tools/runsc/previous" tool)
+	local list name
+	list=$(modules "$ROOT" ./cmd/... && gvisor_go modules "$ROOT/tools/runsc" tool)
+	for name in "${OLD_RUNTIMES[@]}"; do list+=$'\n'$(old_go "$name" modules "$ROOT/tools/runsc/old/$name" tool); done
 	cat <<-EOF
 		Paddock's programs contain the following software.
 
-		runsc and runsc-old are modified builds of gVisor (gvisor.dev/gvisor, Apache License 2.0). The changes
+		runsc and runsc-0.* are modified builds of gVisor (gvisor.dev/gvisor, Apache License 2.0). The changes
 		are in tools/runsc and scripts/runsc.sh of Paddock's source.
 	EOF
 	licences "$list"

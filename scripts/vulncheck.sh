@@ -21,7 +21,7 @@ scan() {
 		[ $? = 3 ] || break # 3 means findings
 		if [ "$warn" ] && ! grep -qP '^ +Module: (?!stdlib)' <<<"$out"; then
 			say "warning: $2 imports vulnerable packages of $(go env GOVERSION):" "$(grep -oP '^Vulnerability #\d+: \K.*' <<<"$out" | xargs)"
-			say "build releases with $(grep -oP 'Fixed in: .*@\Kgo.*' <<<"$out" | sort -V | tail -n 1) or newer; the go.mod files of Paddock, tools/runsc and tools/runsc/previous each pin their Go"
+			say "build releases with $(grep -oP 'Fixed in: .*@\Kgo.*' <<<"$out" | sort -V | tail -n 1) or newer; the go.mod files of Paddock, tools/runsc and tools/runsc/old/* each pin their Go"
 			return
 		fi
 	done
@@ -32,5 +32,5 @@ scan() {
 status=0
 scan "$ROOT" ./cmd/... || status=1
 gvisor_go scan "$ROOT/tools/runsc" tool || status=1
-old_go scan "$ROOT/tools/runsc/previous" gvisor.dev/gvisor/runsc || status=1
+for name in "${OLD_RUNTIMES[@]}"; do old_go "$name" scan "$ROOT/tools/runsc/old/$name" gvisor.dev/gvisor/runsc || status=1; done
 exit $status

@@ -26,7 +26,8 @@ contents:
   - {src: ../../libexec/paddock/paddock-guest, dst: /usr/lib/paddock/paddock-guest, type: symlink, packager: rpm, file_info: {mode: 0777}}
   - {src: ../../libexec/paddock/paddock-vminit, dst: /usr/lib/paddock/paddock-vminit, type: symlink, packager: rpm, file_info: {mode: 0777}}
   - {src: ../../libexec/paddock/runsc, dst: /usr/lib/paddock/runsc, type: symlink, packager: rpm, file_info: {mode: 0777}}
-  - {src: ../../libexec/paddock/runsc-old, dst: /usr/lib/paddock/runsc-old, type: symlink, packager: rpm, file_info: {mode: 0777}}
+  - {src: ../../libexec/paddock/runsc-0.2, dst: /usr/lib/paddock/runsc-0.2, type: symlink, packager: rpm, file_info: {mode: 0777}}
+  - {src: ../../libexec/paddock/runsc-0.6, dst: /usr/lib/paddock/runsc-0.6, type: symlink, packager: rpm, file_info: {mode: 0777}}
   - {src: ../lib/paddock/paddock, dst: /usr/bin/paddock, type: symlink, file_info: {mode: 0777}}
   - {dst: /usr/share/doc/paddock, type: dir}
   - {src: staged/LICENSE, dst: /usr/share/doc/paddock/LICENSE}

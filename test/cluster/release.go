@@ -73,8 +73,10 @@ func (c *Cluster) install(from, remedy string) {
 		names = append(names, "paddock-vminit")
 		c.linkMachine(from)
 	}
-	if _, err := os.Stat(filepath.Join(from, "runsc-old")); err == nil {
-		names = append(names, "runsc-old")
+	for _, name := range []string{"runsc-0.2", "runsc-0.6"} {
+		if _, err := os.Stat(filepath.Join(from, name)); err == nil {
+			names = append(names, name)
+		}
 	}
 	for _, name := range names {
 		if out, err := exec.CommandContext(c.tb.Context(), "install", filepath.Join(from, name), c.Bin).CombinedOutput(); err != nil {

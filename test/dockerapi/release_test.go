@@ -1,7 +1,6 @@
 package dockerapi
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
@@ -9,20 +8,13 @@ import (
 	"github.com/paddock-dev/paddock/test/dockerrig"
 )
 
-func TestEarlierReleaseIsRefusedClearly(t *testing.T) {
+func TestEarlierReleasesImagesRun(t *testing.T) {
 	w := newWorld(t, cluster.Options{Release: "0.5.0", Roles: cluster.SandboxRoles})
 	w.Must("tpl", "create-from-image", "--image", w.image, "--alias", "old")
 	converted, err := w.Master.CreateSandbox(t.Context(), client.SandboxCreateRequest{Image: w.image})
 	w.Check(err)
 	w.Check(w.Master.DeleteSandbox(t.Context(), converted.SandboxID))
 	w.InstallCurrent()
-	refused := func(want string) {
-		t.Helper()
-		out, err := dockerrig.Wrap(t, w.Cluster, small, "docker", "run", "--rm", "old", "true").CombinedOutput()
-		if err == nil || !strings.Contains(string(out), want) {
-			t.Errorf("got %v, want an error with %q:\n%s", err, want, out)
-		}
-	}
 	for _, role := range cluster.SandboxRoles {
 		w.Stop(role)
 	}
@@ -30,7 +22,9 @@ func TestEarlierReleaseIsRefusedClearly(t *testing.T) {
 		w.WaitStarted(w.Launch(role))
 	}
 	w.WaitReady()
-	refused("guest_outdated")
+	if out, err := dockerrig.Wrap(t, w.Cluster, small, "docker", "run", "--rm", "old", "true").CombinedOutput(); err != nil {
+		t.Errorf("a container from the earlier release's template: %v\n%s", err, out)
+	}
 	// A pull takes over the template that the earlier release has converted.
 	_, err = w.Master.PullImage(t.Context(), client.PullRequest{Image: w.image})
 	w.Check(err)

@@ -39,7 +39,7 @@ func TestARetiredRuntimeReturnsOnNoHost(t *testing.T) {
 	})
 	list, err := c.API.ListRuntimes(t.Context())
 	c.Check(err)
-	old := list.Runtimes[len(list.Runtimes)-1].Version // That of runsc-old is earlier.
+	old := list.Runtimes[len(list.Runtimes)-1].Version // Those of earlier releases come first.
 	wantRefusal := func(want string, args ...string) {
 		t.Helper()
 		_, stderr, _ := c.Try(args...)

@@ -14,7 +14,7 @@ const withPrograms = `. scripts/lib.sh; . scripts/programs.sh; `
 
 // fakeGVisorBuild stands in for scripts/runsc.sh, which takes minutes. It records each build in the file builds.
 const fakeGVisorBuild = `#!/bin/sh
-if [ "$1" = old ]; then kind=old; shift; else kind=current; fi
+if [ "$1" = old ]; then kind=$2; shift 2; else kind=current; fi
 echo $kind >>builds
 printf '#!/bin/sh\necho runsc version paddock-new\n' >"$1"
 chmod +x "$1"
@@ -22,7 +22,7 @@ chmod +x "$1"
 
 func TestOldRuntimeIsBuiltOnlyForDataThatNeedsIt(t *testing.T) {
 	c := newCheckout(t, "")
-	must(t, os.CopyFS(c.path("tools/runsc/previous"), os.DirFS("../../tools/runsc/previous")))
+	must(t, os.CopyFS(c.path("tools/runsc/old"), os.DirFS("../../tools/runsc/old")))
 	write(t, c.path("scripts/runsc.sh"), fakeGVisorBuild)
 	write(t, c.path("bin/paddock"), "#!/bin/sh\nexec "+filepath.Clean(service.Tool("..", "bin", "paddock"))+` "$@"`+"\n")
 	build := func(want ...string) {
@@ -42,8 +42,8 @@ func TestOldRuntimeIsBuiltOnlyForDataThatNeedsIt(t *testing.T) {
 	build("current")
 
 	write(t, c.path("data/cubelet/evictions"), "VERSION_MISSING\n") // the memory of 0.1.0
-	build("current", "old")
-	build("current", "old")
+	build("current", "0.2")
+	build("current", "0.2")
 }
 
 func TestGoWithKnownFlawsIsRefused(t *testing.T) {

@@ -26,7 +26,7 @@ func TestTheOldRuntimeIsKeptUntilItIsRetired(t *testing.T) {
 		t.Error("a host without the file has the old runtime")
 	}
 
-	check(t, os.WriteFile(filepath.Join(programs, "runsc-old"), []byte("a program"), 0o755))
+	check(t, os.WriteFile(filepath.Join(programs, "runsc-0.2"), []byte("a program"), 0o755))
 	if !keptAfterAStart() {
 		t.Fatal("the host has not copied the old runtime")
 	}

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,9 +19,11 @@ func TestRollingUpgrade(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	const version = cluster.NewestRelease
+	// The processes share one directory of programs, but a real host keeps its old runsc until its own upgrade.
+	oldRunsc := "PADDOCK_RUNSC=" + service.Tool("released-a443c8be", "runsc")
 	c := cluster.Start(t, cluster.Options{
 		Release: version, Masters: 2, Hosts: 2, Database: cluster.MariaDB, Balancer: service.HAProxy,
-		Roles: []string{"master", "templatecenter", "cubelet", "proxy"}, Env: []string{"PADDOCK_ON_STOP=keep"},
+		Roles: []string{"master", "templatecenter", "cubelet", "proxy"}, Env: []string{"PADDOCK_ON_STOP=keep", oldRunsc},
 	})
 	defer func() { // so that their last stop cleans up
 		for _, host := range []string{"host0", "host1"} {
@@ -78,6 +81,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 
 	c.InstallCurrent()
+	c.Setenv("PADDOCK_RUNSC=" + filepath.Join(c.Bin, "runsc"))
 	if report := c.Try("doctor").Stdout; !strings.Contains(report, "runs "+version) {
 		t.Errorf("doctor does not note the old masters:\n%s", report)
 	}

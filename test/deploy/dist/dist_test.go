@@ -73,8 +73,8 @@ func TestTheSBOMListsWhatIsShipped(t *testing.T) {
 			t.Errorf("the SBOM lacks %q", want)
 		}
 	}
-	if strings.Count(listed, "\ngvisor.dev/gvisor v") != 2 {
-		t.Error("the SBOM must list the pinned and the old gVisor")
+	if strings.Count(listed, "\ngvisor.dev/gvisor v") != 3 {
+		t.Error("the SBOM must list the pinned and both old gVisors")
 	}
 	if strings.Contains(listed, "\neslint ") {
 		t.Error("the SBOM lists development tools")
@@ -107,7 +107,7 @@ func needArm64(t *testing.T) {
 func TestArm64IsCrossCompiled(t *testing.T) {
 	needArm64(t)
 	dir, _ := unpack(t, "arm64")
-	for _, name := range []string{"paddock", "paddock-guest", "paddock-vminit", "runsc", "runsc-old"} {
+	for _, name := range []string{"paddock", "paddock-guest", "paddock-vminit", "runsc", "runsc-0.2", "runsc-0.6"} {
 		f, err := elf.Open(filepath.Join(dir, "bin", name))
 		if err != nil {
 			t.Fatal(err)

@@ -28,16 +28,17 @@ import (
 
 // A memory image loads only in the gVisor revision that wrote it. So a host keeps a copy of each
 // version of runsc that it has run, and uses it for that version's images and sandboxes.
-// The first releases kept no copy, so their version is shipped as a file beside runsc.
+// A backup has no such copy, so the versions of earlier releases are also shipped as files beside runsc.
 
 const (
 	// versionAnnotation records the version that runs a sandbox.
 	versionAnnotation = "dev.paddock.runtime"
 	// FirstVersion is that of images and sandboxes from releases that recorded none.
 	FirstVersion = host.FirstRunsc
-	// firstProgram is the name of the file with FirstVersion. A build in a clone may lack it.
-	firstProgram = "runsc-old"
 )
+
+// shipped has the version of each such file. A build in a clone may lack them.
+var shipped = map[string]string{"runsc-0.2": FirstVersion, "runsc-0.6": "paddock-v0.0.0-20261203234649-79e94b173005"}
 
 // Build is what a runsc program reports about itself.
 type Build struct {
@@ -142,10 +143,14 @@ func (d *Driver) UseStore(s Store, reserve int64) error {
 	if !host.IsOwnRunsc(d.build.Version) {
 		return nil
 	}
-	if err := s.keep(d.binary, d.build.Version, reserve); err != nil || slices.Contains(s.marked("retired-"), FirstVersion) {
-		return err // A ban is no reason, because the program must still control its running sandboxes.
+	err := s.keep(d.binary, d.build.Version, reserve)
+	for name, version := range shipped {
+		// A banned version is kept too, because it must still control its running sandboxes.
+		if version != d.build.Version && !slices.Contains(s.marked("retired-"), version) {
+			err = errors.Join(err, ignore.NotExist(s.keep(filepath.Join(filepath.Dir(d.binary), name), version, reserve)))
+		}
 	}
-	return ignore.NotExist(s.keep(filepath.Join(filepath.Dir(d.binary), firstProgram), FirstVersion, reserve))
+	return err
 }
 
 // keep copies a program into the store, unless it is there.

@@ -1,5 +1,5 @@
-// The gVisor of releases 0.1.0 and 0.2.0, which runsc bundles for their saved memory.
-module github.com/paddock-dev/paddock/tools/runsc/previous
+// The gVisor of releases 0.1.0 and 0.2.0, for their saved memory.
+module github.com/paddock-dev/paddock/tools/runsc/old/0.2
 
 go 1.26.3
 
