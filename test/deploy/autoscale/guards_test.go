@@ -119,7 +119,8 @@ func TestANodeIsProtectedOrTheOperatorKnows(t *testing.T) {
 
 	// A node that gets no guard at all fails doctor, unless its host is drained.
 	k.sh("echo '" + refuseGuards + "' | kubectl create -f -")
-	k.await(`kubectl -n paddock-nodes run probe --image=none --dry-run=server --overrides='{"spec": {"nodeName": "host0"}}' 2>&1 | grep -o denied`, "denied")
+	k.await(`kubectl -n paddock-nodes get pods -o json | jq '.items[0] | {apiVersion, kind, spec, metadata: {name: "probe"}}' |
+kubectl -n paddock-nodes create --dry-run=server -f - 2>&1 | grep -o denied`, "denied")
 	k.sh("kubectl -n paddock-nodes delete pods --all")
 	awaitMetric(unprotected, 1)
 	wantDoctor(t, c, `(?s)FAILED +kubernetes.*node host0 is not protected, because it has no guard`)

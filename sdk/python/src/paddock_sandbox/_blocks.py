@@ -36,6 +36,7 @@ def watch_block() -> Callable[[], bool]:
     It must if the block's end is still held, and its thread or task is unfinished. Python itself finishes a generator's blocks.
     """
     held, thread = _latest_exit.get(), threading.current_thread()
+    _latest_exit.set(lambda: None)
     if held() is None:  # The program has called `__enter__` itself.
         return lambda: True
     task = asyncio.current_task() if running_loop() else None

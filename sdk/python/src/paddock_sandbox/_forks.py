@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import Any, TypeVar
 
 from . import models
-from ._blocks import ends_block
+from ._blocks import ends_block, watch_block
 from ._errors import invalid
 from ._http import Json, Repeat, Transport
 from ._portal import call
@@ -70,13 +70,13 @@ class Snapshot(models.Snapshot, _Block):
     def _enter(self) -> None:
         if not hasattr(self, "_owner"):
             raise invalid("this copy of a snapshot has no connection", "use the result of Sandbox.snapshot, or call delete_snapshot")
-        self._owner.enter()
+        self._owner.enter(watch_block())
 
     async def _leave(self, failing: bool) -> None:
         await self._owner.leave(failing)
 
     async def _discard(self) -> None:
-        self._owner.enter()
+        self._owner.enter(lambda: True)
         await self._owner.leave(failing=True)
 
 
@@ -131,8 +131,9 @@ class Clones(list[S], _Block):
         return list, (list(self),)
 
     def _enter(self) -> None:
+        is_open = watch_block()
         for owner in self._owners:
-            owner.enter()
+            owner.enter(is_open)
 
     async def _leave(self, failing: bool) -> None:
         async def leave_all() -> None:

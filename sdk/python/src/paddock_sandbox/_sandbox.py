@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 from . import _sources, _transfer, models
 from ._arguments import AnyPath, CommandLine, Environment, Source
-from ._blocks import ends_block
+from ._blocks import ends_block, watch_block
 from ._build import AsyncBuild
 from ._command import Command, Watch, send_signal
 from ._create import create
@@ -68,6 +68,7 @@ class AsyncSandbox:
             await self._owner.leave(failing=bool(exception and exception[0]))
 
     def _enter(self) -> None:
+        is_open = watch_block()
         if not self._keep:
             try:
                 if self._caution and self._owner.is_here:
@@ -76,7 +77,7 @@ class AsyncSandbox:
                 if self._created:  # If the warning is an error, the program's exit still deletes a new sandbox, but no other.
                     self._owner.owe()
                 raise
-            self._owner.enter()
+            self._owner.enter(is_open)
 
     @property
     def id(self) -> str:

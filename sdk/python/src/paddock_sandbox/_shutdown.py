@@ -13,7 +13,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from types import ModuleType
 
-from ._blocks import watch_block
 from ._errors import ConflictError, NotFoundError, PaddockError
 from ._loop import run_here
 from ._tasks import background, finish, log, warn
@@ -97,13 +96,14 @@ class Owner:
     def is_here(self) -> bool:
         return self.process == os.getpid()
 
-    def enter(self) -> None:
+    def enter(self, is_open: Callable[[], bool]) -> None:
+        """`is_open` comes from `watch_block`."""
         if not self.is_here:
             warn(
                 f"this `with` block does not delete {self._subject}, because its handle is a copy or comes from another process; delete it explicitly"
             )
         elif not self._cleanup or self._cleanup not in _owed:
-            self.owe().is_due_at_exit = watch_block()
+            self.owe().is_due_at_exit = is_open
 
     def owe(self) -> Cleanup:
         """Makes the program's exit delete the object, unless something does so earlier."""
