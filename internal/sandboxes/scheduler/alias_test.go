@@ -31,8 +31,8 @@ func TestRuleAliases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if text, _ := want.YAML(); !strings.Contains(string(text), " "+c.names[0]+": "+c.value) {
-			t.Errorf("YAML lacks %s: %s\n%s", c.names[0], c.value, text)
+		if text, err := want.YAML(); err != nil || !strings.Contains(string(text), " "+c.names[0]+": "+c.value) {
+			t.Errorf("YAML lacks %s: %s (%v)\n%s", c.names[0], c.value, err, text)
 		}
 		for i, name := range c.names {
 			one, second, at := name+": ", c.names[1-i]+": ", "line 2: scheduler."+c.section+"."
