@@ -1,7 +1,7 @@
 # Each target installs the tools it needs, except test-short and test-status, which need no root and install no packages.
 SHELL := /bin/bash
 
-.PHONY: help setup build package install demo up test-short test test-core test-integration test-all test-release test-status test-ui test-real test-slice test-package test-deploy test-debian13 check docs generate bench clean
+.PHONY: help setup build package install demo up test-short test test-core test-integration test-all test-release test-status test-ui test-real test-gpu test-slice test-package test-deploy test-debian13 check docs generate bench clean
 
 help: ## List the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 25
@@ -62,6 +62,11 @@ test-real: build ## Let the known agents fix published projects, and test Python
 	@[[ '$(or $(ONLY),everyday)' != everyday* ]] || { scripts/setup.sh everyday && scripts/setup.sh microvm; }
 	@[[ '$(or $(ONLY),harnesses)' != harnesses* ]] || scripts/setup.sh harnesses
 	@scripts/test-real.sh '$(ONLY)'
+
+test-gpu: build ## Test sandboxes on this machine's NVIDIA cards TEST_GPU_IMAGE=oci:DIRECTORY
+	@[ -n '$(TEST_GPU_IMAGE)' ] || { echo 'set TEST_GPU_IMAGE to a local image with PyTorch and nvcc: see docs/testing.md#gpus' >&2; exit 2; }
+	@scripts/setup.sh core
+	@scripts/test.sh ./test/gpu -count=1 -v
 
 test-slice: build ## Run a seeded slice of the long tests [TEST_SEED=n]
 	@scripts/setup.sh test

@@ -62,6 +62,7 @@ require (
 	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
 	modernc.org/sqlite v1.64.0
+	tags.cncf.io/container-device-interface/specs-go v1.1.1
 )
 
 require (

@@ -4957,6 +4957,10 @@ components:
           description: Disk space in bytes.
           type: integer
           format: int64
+        gpus:
+          description: Number of whole cards.
+          type: integer
+          format: int64
       required:
         - sandboxes
         - milli_cpu
@@ -6144,6 +6148,9 @@ components:
         downloads:
           description: The host can record and replay its sandboxes' downloads.
           type: boolean
+        gpus:
+          description: It can give sandboxes the host's cards.
+          type: boolean
     DropCount:
       description: The number of hosts that one filter rejected.
       type: object
@@ -6976,6 +6983,34 @@ components:
         dry_run:
           description: Report what would be done, and change nothing.
           type: boolean
+    GPU:
+      description: Describes the cards that a host offers, which are all of one model. It is zero for a host without any.
+      type: object
+      properties:
+        model:
+          description: The name that nvidia-smi prints, such as "NVIDIA H100 80GB HBM3".
+          type: string
+        driver:
+          description: The version of NVIDIA's driver.
+          type: string
+      required:
+        - model
+        - driver
+    GPUSpec:
+      description: Asks for whole cards of one host. No other sandbox has them while the sandbox runs.
+      type: object
+      properties:
+        count:
+          description: Number of cards, up to 64; 0 means none.
+          type: integer
+          format: int64
+        types:
+          description: The acceptable models, such as "H100" or "A100-80GB"; empty means any. A card has a type if its name has all words of that type, in any case.
+          type: array
+          items:
+            type: string
+      required:
+        - count
     HTTPGetProbe:
       description: Succeeds on a status from 200 to 399. It does not follow redirects.
       type: object
@@ -7109,6 +7144,12 @@ components:
           description: The free disk space that creates leave, so that the largest paused sandbox can resume.
           type: integer
           format: int64
+        gpu_model:
+          description: The model of its cards, such as "NVIDIA H200", if it has any.
+          type: string
+        gpu_driver:
+          description: The version of NVIDIA's driver for them.
+          type: string
       required:
         - node_id
         - host_ip
@@ -7587,6 +7628,9 @@ components:
         restore:
           description: Set if the host can transfer saved state.
           $ref: "#/components/schemas/Restore"
+        gpu:
+          description: Describes the cards that `capacity` counts.
+          $ref: "#/components/schemas/GPU"
         machine:
           description: Tells apart machines that claim one host ID, as DIRECTORY/BOOT.
           type: string
@@ -8861,6 +8905,9 @@ components:
         areas:
           description: The copy has live pages in place of an archive and an image.
           type: boolean
+        gpu:
+          description: The model and the driver of the cards that the memory was saved with.
+          type: string
     NetworkConfig:
       description: A sandbox's network policy. Outbound traffic is denied unless the policy allows it. `allowOut` takes precedence over `denyOut`.
       type: object
@@ -9205,6 +9252,9 @@ components:
         limit:
           description: "Must equal the request if it is set: a sandbox cannot exceed its request."
           $ref: "#/components/schemas/Limit"
+        gpu:
+          description: Asks for NVIDIA cards, which needs the grant "gpus". A create's replaces the template's.
+          $ref: "#/components/schemas/GPUSpec"
     Quota:
       description: Overrides the resources that a host offers to sandboxes. For an unset field, the host uses its own value.
       type: object
@@ -9564,6 +9614,10 @@ components:
           description: Number of sandboxes.
           type: integer
           format: int64
+        gpus:
+          description: Number of whole cards.
+          type: integer
+          format: int64
       required:
         - milli_cpu
         - mem_bytes
@@ -9607,6 +9661,9 @@ components:
             $ref: "#/components/schemas/Needs"
         runsc:
           description: The installed version of runsc, on which new sandboxes start.
+          type: string
+        gpu:
+          description: The model of the host's cards with the version of their driver, if it has any.
           type: string
       required:
         - arch
@@ -10106,6 +10163,10 @@ components:
           format: int64
         disk_bytes:
           description: Size of the writable layer.
+          type: integer
+          format: int64
+        gpus:
+          description: Number of cards that it has while it runs.
           type: integer
           format: int64
         labels:
@@ -11306,6 +11367,9 @@ components:
         waking:
           description: Sent each second before a command's `ready`, while an idle sandbox wakes or waits for room.
           type: boolean
+        awaits_gpu:
+          description: Accompanies `waking` if the sandbox needs a card, for which it may wait for up to an hour.
+          type: boolean
         start:
           description: Runs a command. With `ExecRequest.stdin` or `ExecRequest.detach`, it is rejected.
           $ref: "#/components/schemas/ExecRequest"
@@ -11899,6 +11963,9 @@ components:
           description: The most memory that a sandbox may request; 0 if no maximum is declared.
           type: integer
           format: int64
+        gpu:
+          description: The cards of a sandbox whose create names none.
+          $ref: "#/components/schemas/GPUSpec"
       required:
         - milli_cpu
         - mem_bytes
@@ -12007,6 +12074,9 @@ components:
         private_networks:
           description: Allow private addresses in a network policy.
           type: boolean
+        gpus:
+          description: Give sandboxes GPUs, whose calls reach the host's driver.
+          type: boolean
       required:
         - sandboxes
         - hosts
@@ -12037,6 +12107,10 @@ components:
           format: int64
         storage_bytes:
           description: Size of templates, durable state, uploads and Revisions.
+          type: integer
+          format: int64
+        gpus:
+          description: Cards of the sandboxes that are not paused.
           type: integer
           format: int64
       required:
@@ -12101,6 +12175,10 @@ components:
           format: int64
         storage_bytes:
           description: Size of templates, durable state, uploads and Revisions.
+          type: integer
+          format: int64
+        gpus:
+          description: Cards of the sandboxes that are not paused.
           type: integer
           format: int64
       required:

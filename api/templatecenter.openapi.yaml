@@ -982,6 +982,21 @@ components:
           $ref: "#/components/schemas/BuildSpec"
       required:
         - source_image_ref
+    GPUSpec:
+      description: Asks for whole cards of one host. No other sandbox has them while the sandbox runs.
+      type: object
+      properties:
+        count:
+          description: Number of cards, up to 64; 0 means none.
+          type: integer
+          format: int64
+        types:
+          description: The acceptable models, such as "H100" or "A100-80GB"; empty means any. A card has a type if its name has all words of that type, in any case.
+          type: array
+          items:
+            type: string
+      required:
+        - count
     HTTPGetProbe:
       description: Succeeds on a status from 200 to 399. It does not follow redirects.
       type: object
@@ -1197,6 +1212,9 @@ components:
         limit:
           description: "Must equal the request if it is set: a sandbox cannot exceed its request."
           $ref: "#/components/schemas/Limit"
+        gpu:
+          description: Asks for NVIDIA cards, which needs the grant "gpus". A create's replaces the template's.
+          $ref: "#/components/schemas/GPUSpec"
     RLimit:
       description: Holds per-process resource limits.
       type: object

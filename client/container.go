@@ -56,6 +56,16 @@ type ResourceSpec struct {
 	Shm string `json:"shm,omitempty"`
 	// Limit must equal the request if it is set: a sandbox cannot exceed its request.
 	Limit *ResourceLimit `json:"limit,omitempty"`
+	// GPU asks for NVIDIA cards, which needs the grant "gpus". A create's replaces the template's.
+	GPU *GPUSpec `json:"gpu,omitempty" strict:"true"`
+}
+
+// GPUSpec asks for whole cards of one host. No other sandbox has them while the sandbox runs.
+type GPUSpec struct {
+	Count int64 `json:"count" api:"required"` // number of cards, up to 64; 0 means none
+	// Types are the acceptable models, such as "H100" or "A100-80GB"; empty means any. A card
+	// has a type if its name has all words of that type, in any case.
+	Types []string `json:"types,omitempty" max:"16"`
 }
 
 // ResourceLimit is the maximum CPU and memory of a sandbox.

@@ -69,6 +69,9 @@ type ExecStreams struct {
 	Attached func(ExecPosition)
 	// Reconnecting, if not nil, is called with the cause before each attempt to connect again.
 	Reconnecting func(cause error)
+	// AwaitingGPU, if not nil, is called each second while the command waits for its idle sandbox to get a card.
+	// That time does not count toward the command's timeout.
+	AwaitingGPU func()
 	// DisableReattach makes a lost connection an error, and hangs the command up at once.
 	DisableReattach bool
 }

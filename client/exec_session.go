@@ -223,6 +223,9 @@ func (e *execSession) receive(ctx context.Context, conn *wsstream.Conn) (ExecExi
 			if e.overdue.Stop() {
 				e.overdue.Reset(e.timeLeft + startSlack)
 			}
+			if m.AwaitsGPU && e.streams.AwaitingGPU != nil {
+				e.streams.AwaitingGPU()
+			}
 		}
 		switch slow.Stop(); {
 		case err != nil && first && time.Since(waiting) >= limit:

@@ -44,14 +44,18 @@ type Host struct {
 
 	// WakeRoomBytes is the free disk space that creates leave, so that the largest paused sandbox can resume.
 	WakeRoomBytes int64 `json:"wake_room_bytes,omitempty"`
+
+	GPUModel  string `json:"gpu_model,omitempty"`  // the model of its cards, such as "NVIDIA H200", if it has any
+	GPUDriver string `json:"gpu_driver,omitempty"` // the version of NVIDIA's driver for them
 }
 
 // Resources is an amount of a host's capacity.
 type Resources struct {
-	MilliCPU  int64 `json:"milli_cpu"`  // thousandths of a core
-	MemBytes  int64 `json:"mem_bytes"`  // memory in bytes
-	DiskBytes int64 `json:"disk_bytes"` // disk space in bytes
-	Slots     int64 `json:"slots"`      // number of sandboxes
+	MilliCPU  int64 `json:"milli_cpu"`      // thousandths of a core
+	MemBytes  int64 `json:"mem_bytes"`      // memory in bytes
+	DiskBytes int64 `json:"disk_bytes"`     // disk space in bytes
+	Slots     int64 `json:"slots"`          // number of sandboxes
+	GPUs      int64 `json:"gpus,omitempty"` // number of whole cards
 }
 
 // HostUsage holds a host's measured load. Disk usage is in percent.

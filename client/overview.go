@@ -23,10 +23,11 @@ type Stats struct {
 
 // Amounts are a number of sandboxes and their resources.
 type Amounts struct {
-	Sandboxes int64 `json:"sandboxes"`  // number of sandboxes
-	MilliCPU  int64 `json:"milli_cpu"`  // CPU in thousandths of a core
-	MemBytes  int64 `json:"mem_bytes"`  // memory in bytes
-	DiskBytes int64 `json:"disk_bytes"` // disk space in bytes
+	Sandboxes int64 `json:"sandboxes"`      // number of sandboxes
+	MilliCPU  int64 `json:"milli_cpu"`      // CPU in thousandths of a core
+	MemBytes  int64 `json:"mem_bytes"`      // memory in bytes
+	DiskBytes int64 `json:"disk_bytes"`     // disk space in bytes
+	GPUs      int64 `json:"gpus,omitempty"` // number of whole cards
 }
 
 // FleetStats sums the hosts. The amounts omit hosts that have stopped reporting.

@@ -33,6 +33,7 @@ type Sandbox struct {
 	MilliCPU   int64             `json:"milli_cpu"`                     // CPU in thousandths of a core
 	MemBytes   int64             `json:"mem_bytes"`                     // memory in bytes
 	DiskBytes  int64             `json:"disk_bytes"`                    // size of the writable layer
+	GPUs       int64             `json:"gpus,omitempty"`                // number of cards that it has while it runs
 	Labels     map[string]string `json:"labels,omitempty"`              // its labels, by which lists can filter
 	Reason     string            `json:"reason,omitempty"`              // why it ended, or why its last pause or resume failed
 	CreatedAt  string            `json:"created_at"`                    // when it was created

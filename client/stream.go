@@ -24,6 +24,8 @@ type StreamMessage struct {
 	Ready *StreamReady `json:"ready,omitempty"`
 	// Waking is sent each second before a command's Ready, while an idle sandbox wakes or waits for room.
 	Waking bool `json:"waking,omitempty"`
+	// AwaitsGPU accompanies Waking if the sandbox needs a card, for which it may wait for up to an hour.
+	AwaitsGPU bool `json:"awaits_gpu,omitempty"`
 	// Start runs a command. With [ExecRequest.Stdin] or [ExecRequest.Detach], it is rejected.
 	Start *ExecRequest `json:"start,omitempty"`
 	// Input accompanies Start if input will follow.

@@ -48,12 +48,13 @@ type TemplateImage struct {
 // and defaults resolved. A create can override those that the template does not set,
 // or for which it has a maximum.
 type TemplateResources struct {
-	MilliCPU    int64 `json:"milli_cpu"`               // CPU in thousandths of a core
-	MemBytes    int64 `json:"mem_bytes"`               // memory in bytes
-	DiskBytes   int64 `json:"disk_bytes"`              // size of the writable layer
-	ShmBytes    int64 `json:"shm_bytes"`               // size of /dev/shm
-	MaxMilliCPU int64 `json:"max_milli_cpu,omitempty"` // the most CPU that a sandbox may request; 0 if no maximum is declared
-	MaxMemBytes int64 `json:"max_mem_bytes,omitempty"` // the most memory that a sandbox may request; 0 if no maximum is declared
+	MilliCPU    int64    `json:"milli_cpu"`               // CPU in thousandths of a core
+	MemBytes    int64    `json:"mem_bytes"`               // memory in bytes
+	DiskBytes   int64    `json:"disk_bytes"`              // size of the writable layer
+	ShmBytes    int64    `json:"shm_bytes"`               // size of /dev/shm
+	MaxMilliCPU int64    `json:"max_milli_cpu,omitempty"` // the most CPU that a sandbox may request; 0 if no maximum is declared
+	MaxMemBytes int64    `json:"max_mem_bytes,omitempty"` // the most memory that a sandbox may request; 0 if no maximum is declared
+	GPU         *GPUSpec `json:"gpu,omitempty"`           // the cards of a sandbox whose create names none
 }
 
 // Replica is the copy of a template on one host.

@@ -38,6 +38,7 @@ type TenantGrants struct {
 	RunTemplates bool `json:"run_templates"` // start runs from any template of the operator's tenant
 
 	PrivateNetworks bool `json:"private_networks"` // allow private addresses in a network policy
+	GPUs            bool `json:"gpus,omitempty"`   // give sandboxes GPUs, whose calls reach the host's driver
 }
 
 // TenantQuota limits what a tenant uses at one time. Zero means no limit.
@@ -48,6 +49,7 @@ type TenantQuota struct {
 	DiskBytes        int64 `json:"disk_bytes"`         // size of all writable layers, snapshots and volumes
 	CreatesPerSecond int64 `json:"creates_per_second"` // sandboxes created in any one second
 	StorageBytes     int64 `json:"storage_bytes"`      // size of templates, durable state, uploads and Revisions
+	GPUs             int64 `json:"gpus,omitempty"`     // cards of the sandboxes that are not paused
 }
 
 // TenantCreateRequest creates a tenant.

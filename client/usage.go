@@ -21,11 +21,12 @@ type TenantUsage struct {
 
 // TenantHoldings are what counts against a [TenantQuota].
 type TenantHoldings struct {
-	Sandboxes    int64 `json:"sandboxes"`     // number of sandboxes, including paused ones
-	CPUMillis    int64 `json:"cpu_millis"`    // thousandths of a core, of the sandboxes that are not paused
-	MemoryBytes  int64 `json:"memory_bytes"`  // memory of the sandboxes that are not paused
-	DiskBytes    int64 `json:"disk_bytes"`    // size of all writable layers, snapshots and volumes
-	StorageBytes int64 `json:"storage_bytes"` // size of templates, durable state, uploads and Revisions
+	Sandboxes    int64 `json:"sandboxes"`      // number of sandboxes, including paused ones
+	CPUMillis    int64 `json:"cpu_millis"`     // thousandths of a core, of the sandboxes that are not paused
+	MemoryBytes  int64 `json:"memory_bytes"`   // memory of the sandboxes that are not paused
+	DiskBytes    int64 `json:"disk_bytes"`     // size of all writable layers, snapshots and volumes
+	StorageBytes int64 `json:"storage_bytes"`  // size of templates, durable state, uploads and Revisions
+	GPUs         int64 `json:"gpus,omitempty"` // cards of the sandboxes that are not paused
 }
 
 // TenantUsageQuery selects a usage report. The zero value covers the last 30 days

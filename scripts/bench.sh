@@ -4,6 +4,7 @@
 cd "$ROOT"
 for main in bench/*/main.go; do
 	dir=$(dirname "$main")
+	[ "$dir" != bench/gpu ] || continue # It needs a card and an image.
 	# A peer with many dependencies is a module of its own.
 	[ -e "$dir/go.mod" ] || go run "./$dir" ${BENCH_FLAGS:-}
 done

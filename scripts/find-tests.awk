@@ -11,7 +11,7 @@
 
 # The race detector sees only the test's own process, and these packages run every role in other processes.
 # The Go client, which they call, meets the detector in its own tests and in test/streams and test/combined.
-BEGIN { only_drives_programs = "^test/(builds|compat/upgrade|e2e|egress|fromimage|paths|portable|portable/rules|pythonsdk|runs|starters)$" }
+BEGIN { only_drives_programs = "^test/(builds|compat/upgrade|e2e|egress|fromimage|gpu|paths|portable|portable/rules|pythonsdk|runs|starters)$" }
 
 # A call in a helper counts for all tests of its package.
 function mark(suite) { marked[suite, dir, name] = 1 }

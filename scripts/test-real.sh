@@ -10,6 +10,7 @@ export TEST_REAL=1 CGO_ENABLED=0
 [[ ${only:-recovery} != recovery ]] || go_test -v -timeout 60m ./test/real -run TestRecovery
 [[ ${only:-harnesses} != harnesses* ]] || go_test -v -timeout 60m ./test/harnesses -run "TestHarnesses${only#harnesses}"
 [ "${only:-harnesses}" != harnesses ] || go_test -v -timeout 120m ./test/harnesses -skip TestHarnesses
+[ "${only:-harnesses}" != harnesses ] || go_test -v ./test/gpu -run TestTrials
 [[ ${only:-everyday} != everyday* ]] || go_test -v -timeout 120m ./test/everyday -run "Test(Everyday|MicroVM)Tools${only#everyday}"
 [ "${only:-llama}" != llama ] || go_test -v -timeout 30m ./internal/workspaces/controller/gateway -run Llama
 if [ "${only:-forge}" = forge ]; then

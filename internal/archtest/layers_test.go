@@ -12,7 +12,7 @@ import (
 var layers = map[string][][]string{
 	"internal/sandboxes/cubelet": {
 		{"child", "diskbudget", "durable", "runtime", "sparse", "guestclient"},
-		{"cgroup", "images", "layer", "mount", "network", "pinning", "readiness", "recordingdir", "sandboxlog", "savedstate"},
+		{"cgroup", "gpu", "images", "layer", "mount", "network", "pinning", "readiness", "recordingdir", "sandboxlog", "savedstate"},
 		{"egressproxy", "guestfile", "packs", "prepared", "sysstat", "volume"},
 		{"egress", "trust", "hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
 		{"journal", "probe", "rootdir"},

@@ -56,6 +56,7 @@ type fakeHost struct {
 	abilities      map[string]host.DriverCapabilities
 	egressProxy    bool
 	capabilities   []string
+	gpu            host.GPU
 
 	hooks
 
@@ -239,7 +240,7 @@ func (h *fakeHost) register(ctx context.Context) error {
 	}
 	maps.Copy(abilities, h.abilities)
 	return h.Register(ctx, h.tell, h.port, roleapi.HostRegisterRequest{
-		Zone: h.zone, EgressProxy: h.egressProxy,
+		Zone: h.zone, EgressProxy: h.egressProxy, GPU: h.gpu,
 		Drivers: drivers, DefaultDriver: h.defaultDriver, DriverCapabilities: abilities,
 		RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities,
 	})

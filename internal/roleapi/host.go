@@ -43,6 +43,8 @@ type HostRegisterRequest struct {
 	MicroVMCapabilities []string `json:"microvm_capabilities,omitempty"` // the capabilities that sandboxes may add under the microvm driver
 	// Restore is set if the host can transfer saved state.
 	Restore *host.Restore `json:"restore,omitempty"`
+	// GPU describes the cards that Capacity counts.
+	GPU host.GPU `json:"gpu,omitempty,omitzero"`
 	HostOrigin
 }
 

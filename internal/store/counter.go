@@ -13,11 +13,13 @@ import (
 type Counter struct{ Tenant, Name string }
 
 // Amount is the value of a counter, or a change of it.
-type Amount struct{ Objects, MilliCPU, MemBytes, DiskBytes int64 }
+type Amount struct{ Objects, MilliCPU, MemBytes, DiskBytes, GPUs int64 }
 
 // Add returns a plus n times b.
 func (a Amount) Add(b Amount, n int64) Amount {
-	return Amount{a.Objects + n*b.Objects, a.MilliCPU + n*b.MilliCPU, a.MemBytes + n*b.MemBytes, a.DiskBytes + n*b.DiskBytes}
+	return Amount{
+		a.Objects + n*b.Objects, a.MilliCPU + n*b.MilliCPU, a.MemBytes + n*b.MemBytes, a.DiskBytes + n*b.DiskBytes, a.GPUs + n*b.GPUs,
+	}
 }
 
 // Counts has the amounts of some counters. It omits those that are zero.
@@ -61,7 +63,7 @@ func (tx *Tx) Counters(ctx context.Context, tenant *string) (Counts, error) {
 		w.And("tenant = ?", []byte(*tenant))
 	}
 	committed, err := Memoize(tx, k, func() (Counts, error) {
-		return ReadCounts(ctx, tx, `SELECT tenant, name, objects, milli_cpu, mem_bytes, disk_bytes FROM counter`+w.SQL(), w.Args...)
+		return ReadCounts(ctx, tx, `SELECT tenant, name, objects, milli_cpu, mem_bytes, disk_bytes, gpus FROM counter`+w.SQL(), w.Args...)
 	})
 	if err != nil {
 		return nil, err
@@ -81,7 +83,7 @@ func ReadCounts(ctx context.Context, tx *Tx, query string, args ...any) (Counts,
 	_, err := Collect(ctx, tx, func(r Scanner) (none struct{}, err error) {
 		var c Counter
 		var a Amount
-		err = r.Scan(&c.Tenant, &c.Name, &a.Objects, &a.MilliCPU, &a.MemBytes, &a.DiskBytes)
+		err = r.Scan(&c.Tenant, &c.Name, &a.Objects, &a.MilliCPU, &a.MemBytes, &a.DiskBytes, &a.GPUs)
 		all.Add(c, a, 1)
 		return none, err
 	}, query, args...)
@@ -94,10 +96,10 @@ func (tx *Tx) writeCounters(ctx context.Context) error {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Name, b.Name))
 	}) {
 		a := tx.counted[c]
-		rows = append(rows, []any{[]byte(c.Tenant), c.Name, a.Objects, a.MilliCPU, a.MemBytes, a.DiskBytes})
+		rows = append(rows, []any{[]byte(c.Tenant), c.Name, a.Objects, a.MilliCPU, a.MemBytes, a.DiskBytes, a.GPUs})
 	}
 	tx.counted = nil
-	return tx.Accumulate(ctx, "counter", []string{"tenant", "name"}, []string{"objects", "milli_cpu", "mem_bytes", "disk_bytes"}, rows)
+	return tx.Accumulate(ctx, "counter", []string{"tenant", "name"}, []string{"objects", "milli_cpu", "mem_bytes", "disk_bytes", "gpus"}, rows)
 }
 
 // Accumulate inserts rows that have a table's primary key and then numbers. If a key exists, it adds the numbers

@@ -19,18 +19,19 @@ type Grants struct {
 	RunTemplates bool `json:"run_templates"` // start Workspaces from any template of the operator's tenant
 
 	PrivateNetworks bool `json:"private_networks"` // allow private addresses in a network policy
+	GPUs            bool `json:"gpus,omitempty"`   // give sandboxes GPUs
 }
 
 // AllGrants returns the grants of an operator.
 func AllGrants() Grants {
-	return Grants{Sandboxes: true, Hosts: true, Drivers: true, HostMounts: true, Capabilities: true, RunTemplates: true, PrivateNetworks: true}
+	return Grants{Sandboxes: true, Hosts: true, Drivers: true, HostMounts: true, Capabilities: true, RunTemplates: true, PrivateNetworks: true, GPUs: true}
 }
 
 // ByName returns the fields of g by their JSON names.
 func (g *Grants) ByName() map[string]*bool {
 	return map[string]*bool{
 		"sandboxes": &g.Sandboxes, "hosts": &g.Hosts, "drivers": &g.Drivers, "host_mounts": &g.HostMounts,
-		"capabilities": &g.Capabilities, "run_templates": &g.RunTemplates, "private_networks": &g.PrivateNetworks,
+		"capabilities": &g.Capabilities, "run_templates": &g.RunTemplates, "private_networks": &g.PrivateNetworks, "gpus": &g.GPUs,
 	}
 }
 
@@ -53,13 +54,14 @@ type Quota struct {
 	DiskBytes        int64 `json:"disk_bytes"`
 	CreatesPerSecond int64 `json:"creates_per_second"`
 	StorageBytes     int64 `json:"storage_bytes"`
+	GPUs             int64 `json:"gpus,omitempty"`
 }
 
 // ByName returns the fields of q by their JSON names.
 func (q *Quota) ByName() map[string]*int64 {
 	return map[string]*int64{
 		"sandboxes": &q.Sandboxes, "cpu_millis": &q.CPUMillis, "memory_bytes": &q.MemoryBytes, "disk_bytes": &q.DiskBytes,
-		"creates_per_second": &q.CreatesPerSecond, "storage_bytes": &q.StorageBytes,
+		"creates_per_second": &q.CreatesPerSecond, "storage_bytes": &q.StorageBytes, "gpus": &q.GPUs,
 	}
 }
 

@@ -24,7 +24,7 @@ func TestEveryProgramHasARun(t *testing.T) {
 		t.Fatalf("found no benchmarks: %v", err)
 	}
 	for _, main := range mains {
-		if program := filepath.Base(filepath.Dir(main)); !hasRun(program, "") {
+		if program := filepath.Base(filepath.Dir(main)); program != "gpu" && !hasRun(program, "") { // bench/gpu needs a real card.
 			t.Errorf("runs_test.go lacks bench/%s", program)
 		}
 	}

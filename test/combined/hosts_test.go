@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/leftovers"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/fakegpu"
 	"github.com/paddock-dev/paddock/test/fakehost"
 	"github.com/paddock-dev/paddock/test/hostdisk"
 	"github.com/paddock-dev/paddock/test/service"
@@ -81,7 +82,7 @@ func newFakeHosts(w *world) hosts {
 		o := fakehost.Options{
 			ID: host.ID(id), Token: hostToken, DiskRule: fakehost.AwaitsEvictions, OwnDisk: true, Guests: true, Dir: w.Dir, Intercept: delayTransitions,
 		}
-		h := fakehost.New(o, host.Resources{MilliCPU: 64_000, MemBytes: 64 << 30, DiskBytes: int64(3+i) << 30, Slots: hostSlots})
+		h := fakehost.New(o, host.Resources{MilliCPU: 64_000, MemBytes: 64 << 30, DiskBytes: int64(3+i) << 30, Slots: hostSlots, GPUs: hostSlots})
 		h.Origin.Machine = host.Machine(id + "/boot")
 		f.byID[id], f.addresses[id] = h, service.FreeAddr(w.t)
 		w.t.Cleanup(func() { f.wipe(id) })
@@ -103,6 +104,7 @@ func (f fakeHosts) start(id string) {
 	master := roleapi.NewHostClient(f.w.masterURL(), hostToken)
 	r := fakehost.Reporting{Master: func(int) *roleapi.HostClient { return master }, Every: 500 * time.Millisecond, Features: fakehost.AllFeatures()}
 	r.Features.Zone, r.Features.RunscCapabilities = id, []string{capability}
+	r.Features.GPU = host.GPU{Model: gpuModel, Driver: fakegpu.Driver}
 	_ = f.byID[id].Start(l, r) // The host keeps trying to register, and the caller waits for that.
 }
 
@@ -123,7 +125,10 @@ type realHosts struct {
 }
 
 func (w *world) hostSettings() []string {
-	return []string{"PADDOCK_RUNSC_CAPABILITIES_ALLOWED=" + capability, "PADDOCK_HOST_MOUNTS=" + w.hostDir + ":ro", "PADDOCK_NETWORK_POOL=1", "PADDOCK_WARM_MAX_TOTAL=1"}
+	return []string{
+		"PADDOCK_RUNSC_CAPABILITIES_ALLOWED=" + capability, "PADDOCK_HOST_MOUNTS=" + w.hostDir + ":ro", "PADDOCK_NETWORK_POOL=1", "PADDOCK_WARM_MAX_TOTAL=1",
+		"PADDOCK_GPU_SPEC=" + fakegpu.Install(w.t, fakegpu.Driver, true, fakegpu.Card{Model: gpuModel}, fakegpu.Card{Index: 1, Model: gpuModel}),
+	}
 }
 
 func newRealHosts(w *world) hosts {

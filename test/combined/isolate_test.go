@@ -2,10 +2,12 @@ package combined
 
 import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
+	"github.com/paddock-dev/paddock/test/fakegpu"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func init() {
 	tier.IntegrationPackage()
 	networktest.IsolateProcess()
+	fakegpu.Load()
 }

@@ -29,6 +29,7 @@ type tenant struct {
 type settings struct {
 	recordedTask         string // the task that it records or replays
 	units, diskBytes     int64
+	gpus                 int64
 	timeout, idlePauseMS int64
 	onTimeout            string
 	autoResume           bool
@@ -38,7 +39,7 @@ type settings struct {
 
 func settingsOf(s client.Sandbox) settings {
 	return settings{
-		units: s.MemBytes / unitBytes, diskBytes: s.DiskBytes, timeout: s.Timeout, idlePauseMS: s.IdlePauseMS,
+		units: s.MemBytes / unitBytes, diskBytes: s.DiskBytes, gpus: s.GPUs, timeout: s.Timeout, idlePauseMS: s.IdlePauseMS,
 		onTimeout: cmp.Or(s.OnTimeout, client.OnTimeoutKill), autoResume: s.AutoResume, extraPort: slices.Contains(s.Ports, extraPort),
 		privateNetwork: s.Network != nil && slices.Contains(s.Network.AllowOut, privateNetwork),
 		recordedTask:   recordedTask(s.NamedVolumes),

@@ -89,7 +89,7 @@ func (w *world) uncordon() {
 }
 
 // grantOptions has, by grant, an option that needs it at every start.
-var grantOptions = map[string]option{"private_networks": withPrivateNetwork, "capabilities": withCapability, "host_mounts": withHostMount}
+var grantOptions = map[string]option{"private_networks": withPrivateNetwork, "capabilities": withCapability, "host_mounts": withHostMount, "gpus": withGPU}
 
 func (w *world) setGrant(grant string, given bool) {
 	w.logf("set the grant %s to %t", grant, given)

@@ -90,7 +90,7 @@ var plainOptions = []option{
 
 // singleOptions limit the hosts, need a grant, or do not suit a batch.
 var singleOptions = []option{
-	withName, withPrivateNetwork, withCapability, withHostMount,
+	withName, withPrivateNetwork, withCapability, withHostMount, withGPU,
 	{oneIn: 4, apply: drawHosts},
 	{oneIn: 4, apply: func(_ *world, d *draft) { d.request.Wait = client.MaxWait }},
 	{oneIn: 12, apply: func(w *world, d *draft) {
@@ -116,6 +116,9 @@ var (
 	withHostMount = option{12, func(w *world, d *draft) {
 		d.container().VolumeMounts, d.hostMount = []client.VolumeMount{{Name: "host", HostPath: w.hostDir, ContainerPath: "/host", ReadOnly: true}}, true
 	}, func(s *sandbox) bool { return s.hostMount }}
+
+	// Each host has a card for each of its slots.
+	withGPU = option{5, func(_ *world, d *draft) { d.gpus = 1 }, func(s *sandbox) bool { return s.gpus > 0 }}
 
 	// The volume decides the host.
 	withVolume = option{0, func(w *world, d *draft) {
@@ -183,6 +186,9 @@ func (w *world) draw(table []option, required ...option) *draft {
 	}
 	for _, o := range slices.Concat(filter(table, func(o option) bool { return w.oneIn(o.oneIn) }), required) {
 		o.apply(w, d)
+	}
+	if d.gpus > 0 { // last, because other options replace the resources
+		d.container().Resources.GPU = &client.GPUSpec{Count: d.gpus, Types: []string{"A100", "H100"}}
 	}
 	if d.e2b != nil && d.idlePauseMS > 0 { // these exclude each other
 		d.e2b.PauseFilesOnly = false

@@ -23,6 +23,7 @@ import (
 const (
 	template  = "box"
 	hostSlots = 2
+	gpuModel  = "NVIDIA H100 PCIe"
 
 	// A sandbox has one or two units of CPU and memory. With two, it has more than one CPU, so a real host pins and unpins it while it runs.
 	unitCPU, unitBytes      = 1000, 128 << 20
@@ -107,7 +108,7 @@ func newWorld(t *testing.T, newHosts func(*world) hosts, env ...string) *world {
 	w.AddTemplate(template, w.image, "--writable-layer-size", "64Mi")
 	w.check(errOf(w.operator.ShareTemplate(w.ctx, template, true)))
 	for _, name := range []string{"red", "blue", "landlord"} {
-		grants := &client.TenantGrants{Sandboxes: true, Hosts: true, HostMounts: true, Capabilities: true, PrivateNetworks: true}
+		grants := &client.TenantGrants{Sandboxes: true, Hosts: true, HostMounts: true, Capabilities: true, PrivateNetworks: true, GPUs: true}
 		w.check(errOf(w.operator.CreateTenant(w.ctx, client.TenantCreateRequest{Name: name, Grants: grants, Quota: quota})))
 		key, err := w.operator.CreateKey(w.ctx, client.KeyCreateRequest{Tenant: name})
 		w.check(err)

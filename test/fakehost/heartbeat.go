@@ -37,7 +37,7 @@ func AllFeatures() roleapi.HostRegisterRequest {
 	return roleapi.HostRegisterRequest{
 		Drivers: drivers, DefaultDriver: host.DriverRunsc, TemplateCache: true, EgressProxy: true, EgressForms: true,
 		DriverCapabilities: map[string]host.DriverCapabilities{
-			host.DriverRunsc: {SavesFiles: true, SavesMemory: true, Volumes: true, ReadOnlyVolumes: true, IdlePause: true, Downloads: true},
+			host.DriverRunsc: {SavesFiles: true, SavesMemory: true, Volumes: true, ReadOnlyVolumes: true, IdlePause: true, Downloads: true, GPUs: true},
 		},
 		Restore: &host.Restore{
 			Arch: runtime.GOARCH, Runtimes: []string{runtimeVersion}, Guests: true, Areas: true,

@@ -11,11 +11,11 @@ import (
 
 // ResourcesOf converts the resources of a message.
 func ResourcesOf(r *hostpb.Resources) host.Resources {
-	return host.Resources{MilliCPU: r.GetMilliCpu(), MemBytes: r.GetMemBytes(), DiskBytes: r.GetDiskBytes(), Slots: r.GetSlots()}
+	return host.Resources{MilliCPU: r.GetMilliCpu(), MemBytes: r.GetMemBytes(), DiskBytes: r.GetDiskBytes(), Slots: r.GetSlots(), GPUs: r.GetGpus()}
 }
 
 func messageOf(r host.Resources) *hostpb.Resources {
-	return &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots}
+	return &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots, Gpus: r.GPUs}
 }
 
 // share returns what a sandbox reserves on a host that keeps the whole disk of a paused one.
@@ -38,7 +38,7 @@ func (h *Host) changed(s *Sandbox) {
 	h.reserved = r
 	h.most = host.Resources{
 		MilliCPU: max(h.most.MilliCPU, r.MilliCPU), MemBytes: max(h.most.MemBytes, r.MemBytes),
-		DiskBytes: max(h.most.DiskBytes, r.DiskBytes), Slots: max(h.most.Slots, r.Slots),
+		DiskBytes: max(h.most.DiskBytes, r.DiskBytes), Slots: max(h.most.Slots, r.Slots), GPUs: max(h.most.GPUs, r.GPUs),
 	}
 	h.Revision++
 	h.changes.Add(s.GetSandboxId())
@@ -51,7 +51,7 @@ func (h *Host) Most() host.Resources {
 	return h.most
 }
 
-// admit refuses a need for more CPU, memory or slots than the host has left. The caller claims the disk.
+// admit refuses a need for more CPU, memory, cards or slots than the host has left. The caller claims the disk.
 func (h *Host) admit(need host.Resources) error {
 	limit, _ := h.quota.Apply(h.Capacity, 0)
 	free := limit.Sub(h.reserved)

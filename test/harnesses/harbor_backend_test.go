@@ -50,12 +50,6 @@ func (b backend) checkHarborLimits(t *testing.T) {
 		b.expectScores(t, b.onPaddock, harborBackend, sample(t, 2, merge(policyTasks, backendTasks)), 1)
 	})
 	t.Run("refusals", func(t *testing.T) { b.expectErrors(t, refusedTasks) })
-	t.Run("gpu", func(t *testing.T) {
-		dir := b.writeTasks(t, map[string]task{"gpu": {config: "[environment]\ngpus = 1"}})
-		if out, _ := b.onPaddock(t, dir, "common", "harbor", oracleArgs(harborBackend, "1")...).CombinedOutput(); !strings.Contains(string(out), "requires 1 GPU") {
-			t.Errorf("a task with a GPU was not refused:\n%s", out)
-		}
-	})
 	t.Run("grant", func(t *testing.T) {
 		c, k := b.For(t), composeTasks["redis-worker"]
 		c.Must("tenant", "create", "team")

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
 	"github.com/paddock-dev/paddock/test/cluster"
+	"github.com/paddock-dev/paddock/test/fakegpu"
 	"github.com/paddock-dev/paddock/test/ociimage"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
@@ -81,10 +82,11 @@ func shell(t *testing.T, dir, script string) {
 	}
 }
 
-// start returns a cluster in which the image python:3.13 is a small stand-in with BusyBox.
+// start returns a cluster in which the image python:3.13 is a small stand-in with BusyBox. Its host has one fake card.
 func start(t *testing.T, tls bool) *cluster.Cluster {
 	mirror := service.Registry(t)
-	c := cluster.New(t, cluster.Options{TLS: tls, Env: []string{"PADDOCK_REGISTRY_MIRRORS=docker.io=" + mirror}})
+	spec := fakegpu.Install(t, fakegpu.Driver, true, fakegpu.Card{Model: "NVIDIA H100 PCIe"})
+	c := cluster.New(t, cluster.Options{TLS: tls, Env: []string{"PADDOCK_REGISTRY_MIRRORS=docker.io=" + mirror, "PADDOCK_GPU_SPEC=" + spec}})
 	program, err := os.ReadFile(service.Busybox(t))
 	c.Check(err)
 	files := []service.File{

@@ -70,7 +70,7 @@ var optionAlternatives = []struct{ names, flags, instead string }{
 	{"Binds Mounts Volumes VolumesFrom VolumeDriver", "-v, --mount", useCopy},
 	{"Tmpfs", "--tmpfs", "use /dev/shm, and set its size with --shm-size"},
 	{"Privileged", "--privileged", "add single capabilities with --cap-add"},
-	{"Devices DeviceRequests DeviceCgroupRules", "--device, --gpus", "a sandbox has no devices of its host, so use a real Docker engine"},
+	{"Devices DeviceCgroupRules", "--device", "use --gpus for a GPU, and a real Docker engine for any other device"},
 	{"Hostname Domainname", "--hostname, --domainname", "leave it out; a container has the name of its sandbox"},
 	{"ExtraHosts", "--add-host", "append to /etc/hosts in the container"},
 	{"Links MacAddress NetworkingConfig", "--link, --network and addresses", useNetwork},

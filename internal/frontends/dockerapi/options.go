@@ -57,6 +57,7 @@ type hostConfig struct {
 	MemorySwappiness              *int64
 	NanoCpus, CpuQuota, CpuPeriod int64
 	Ulimits                       []ulimit
+	DeviceRequests                []deviceRequest
 
 	CapAdd, CapDrop, SecurityOpt []string
 	ReadonlyRootfs               bool
@@ -185,6 +186,9 @@ func (s *Server) sandboxRequest(b *createBody, img image) (r client.SandboxCreat
 	h := &b.HostConfig
 	size := &client.ResourceSpec{
 		CPU: cmp.Or(quantity(h.milliCPU(), "m"), s.CPU), Mem: cmp.Or(quantity(h.Memory, "B"), s.Memory), Shm: quantity(h.ShmSize, "B"),
+	}
+	if size.GPU, err = h.gpu(); err != nil {
+		return r, err
 	}
 	r = client.SandboxCreateRequest{
 		TemplateID: img.TemplateID, Driver: s.Driver, WritableLayerSize: s.Disk, Secure: new(true), Network: new(s.Network),

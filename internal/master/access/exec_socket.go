@@ -80,7 +80,7 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 func (c *socketCommand) useSandbox(id string) (done func(), err error) {
 	defer periodic.Start(c.ctx, time.Second, func(ctx context.Context) {
 		row, err := c.svc.DB.Sandbox(ctx, sandbox.ID(id))
-		if err == nil && row.WakesOnUse() && c.Send(client.StreamMessage{Waking: true}) != nil {
+		if err == nil && row.WakesOnUse() && c.Send(client.StreamMessage{Waking: true, AwaitsGPU: row.Resources.GPUs > 0}) != nil {
 			c.cancel(errDisconnected)
 		}
 	})()

@@ -50,7 +50,7 @@ func (r Request) shape() string {
 	}
 	text, _ := json.Marshal([]any{ // These types always encode.
 		len(r.Sandboxes), size, s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope,
-		s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Downloads, s.Pause, s.IdlePause, r.Wake,
+		s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Downloads, s.Pause, s.IdlePause, s.GPUTypes, r.Wake,
 	})
 	return string(text)
 }

@@ -87,7 +87,7 @@ func (b *Backlog) blockOf(ctx context.Context, t *ticket, err error) quotaBlock 
 		later, err := store.Read(ctx, b.DB, func(tx *store.Tx) (sandboxdb.QuotaUsage, error) {
 			return sandboxdb.StartedSince(ctx, tx, t.Owner, t.since)
 		})
-		q.overtaken = err == nil && cause.Fits(need.Add(quota.Demand{MilliCPU: later.MilliCPU, MemBytes: later.MemBytes}, -1))
+		q.overtaken = err == nil && cause.Fits(need.Add(quota.Demand{MilliCPU: later.MilliCPU, MemBytes: later.MemBytes, GPUs: later.GPUs}, -1))
 	}
 	return q
 }

@@ -55,7 +55,7 @@ func (b *Backlog) Shortage(ctx context.Context, minAge time.Duration) (Shortage,
 				s.Hosts[id] = s.Hosts[id] || n > 0
 			}
 			r := g.Resources
-			if len(g.Hosts) == 0 {
+			if len(g.Hosts) == 0 && r.GPUs == 0 { // Nothing says that a new host would have cards.
 				s.Resources = s.Resources.Add(host.Resources{
 					MilliCPU: n * r.MilliCPU, MemBytes: n * r.MemBytes, DiskBytes: n * r.DiskBytes, Slots: n * r.Slots,
 				})

@@ -169,6 +169,10 @@ func (b *Backlog) gauges() (list []prometheus.Collector) {
 				Name: "paddock_create_backlog_memory_bytes", Help: "Memory that the waiting creates of this master request.",
 				ConstLabels: prometheus.Labels{"reason": reason},
 			}, total(func(r client.Resources) float64 { return float64(r.MemBytes) })),
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "paddock_create_backlog_gpus", Help: "GPUs that the waiting creates and wake-ups of this master request.",
+				ConstLabels: prometheus.Labels{"reason": reason},
+			}, total(func(r client.Resources) float64 { return float64(r.GPUs) })),
 		)
 	}
 	return list

@@ -171,6 +171,9 @@ func (sub Subject) Needs(ctx context.Context, tx *store.Tx) (n host.Needs, _ err
 	n.Arch = f.Restore.Arch
 	if sub.Sandbox.State.Runs() || sub.Sandbox.Lifecycle.WithMemory || sub.Snapshot.WithMemory {
 		n = f.MemoryNeeds(cmp.Or(sub.Sandbox.Lifecycle.Driver, sub.Snapshot.Driver, host.DriverRunsc))
+		if sub.Sandbox.Resources.GPUs > 0 {
+			n.GPU = f.Restore.GPU
+		}
 	}
 	return markRuntime(ctx, tx, n)
 }

@@ -70,6 +70,7 @@ var inheritanceOf = map[string]inheritance{
 	"Containers.Resources.CPU":   inherited,
 	"Containers.Resources.Mem":   inherited,
 	"Containers.Resources.Shm":   inherited,
+	"Containers.Resources.GPU":   inherited,
 	"Containers.Resources.Limit": withEnclosing,
 	"Containers.Name":            withEnclosing,
 	"Containers.VolumeMounts":    inherited,

@@ -52,6 +52,9 @@ func (p *plan) merged() *client.SandboxCreateRequest {
 	if p.spec.ShmBytes > 0 {
 		c.Resources.Shm = fmt.Sprintf("%dB", p.spec.ShmBytes)
 	}
+	if n := p.spec.Resources.GPUs; n > 0 {
+		c.Resources.GPU = &client.GPUSpec{Count: n, Types: p.spec.GPUTypes}
+	}
 	r.Ports = p.spec.Ports
 	c.Envs = slices.Grow(c.Envs, len(p.spec.Envs))
 	for k, v := range p.spec.Envs {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/id"
@@ -48,6 +49,12 @@ func (svc *Service) PlanTrial(j template.Job, a template.Artifact) (spec.Trial, 
 	}
 	if err := p.merge(); err != nil {
 		return spec.Trial{}, err
+	}
+	if p.spec.Resources.GPUs > 0 { // A build must not wait for a card, and the start command may fail without one.
+		p.req.Containers = []client.Container{{NoStart: true, Resources: &client.ResourceSpec{GPU: &client.GPUSpec{}}}}
+		if err := p.merge(); err != nil {
+			return spec.Trial{}, err
+		}
 	}
 	// The trial runs as the job's tenant, so that its startup checkpoint is ready for that tenant's first create.
 	p.owner = j.Tenant

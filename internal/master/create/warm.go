@@ -28,8 +28,8 @@ func (svc *Service) ResolveWarmTemplates(ctx context.Context, names []string) (l
 			t.Refused = httpapi.Clip(err.Error())
 		case p.template.State != template.Ready && p.template.State != template.PartiallyReady:
 			t.Refused = "the template is not ready"
-		case p.spec.Privileges != nil || len(p.spec.Mounts) > 0:
-			t.Refused = "sandboxes with their own privileges or host mounts always start cold"
+		case p.spec.Privileges != nil || len(p.spec.Mounts) > 0 || p.spec.Resources.GPUs > 0:
+			t.Refused = "sandboxes with GPUs, their own privileges or host mounts always start cold"
 		default:
 			if t.HostGuest, err = svc.DB.UsesHostGuest(ctx, p.template); err != nil {
 				return nil, err

@@ -359,7 +359,9 @@ func (f *Cache) applyUsage(id host.ID, t *hostpb.HostTruth) bool {
 }
 
 func resourcesFromProto(r *hostpb.Resources) host.Resources {
-	return host.Resources{MilliCPU: r.GetMilliCpu(), MemBytes: r.GetMemBytes(), DiskBytes: r.GetDiskBytes(), Slots: r.GetSlots()}
+	return host.Resources{
+		MilliCPU: r.GetMilliCpu(), MemBytes: r.GetMemBytes(), DiskBytes: r.GetDiskBytes(), Slots: r.GetSlots(), GPUs: r.GetGpus(),
+	}
 }
 
 // Now estimates the database's time. ok is false before the first refresh.

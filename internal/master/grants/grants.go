@@ -1,5 +1,5 @@
 // Package grants checks that a tenant may start a sandbox with the host, driver, host mounts,
-// capabilities and private networks that its request and its template ask for.
+// capabilities, GPUs and private networks that its request and its template ask for.
 package grants
 
 import (
@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
@@ -30,6 +31,9 @@ import (
 // CheckCreate returns fault.PermissionDenied unless the caller may create a sandbox. r includes what
 // it has inherited from a snapshot, at is that snapshot's host, if any, and e is the merged policy.
 func CheckCreate(ctx context.Context, tx *store.Tx, r client.SandboxCreateRequest, d template.Definition, at host.ID, e *hostpb.Egress) error {
+	if err := checkGPUsKnown(ctx, tx, nil, r.Containers); err != nil {
+		return err
+	}
 	p := auth.PrincipalOf(ctx)
 	if p.IsOperator() {
 		return nil
@@ -54,6 +58,9 @@ func CheckCreate(ctx context.Context, tx *store.Tx, r client.SandboxCreateReques
 // CheckBuild is CheckCreate for the settings of a template, with which its build already runs a
 // trial sandbox.
 func CheckBuild(ctx context.Context, tx *store.Tx, r client.FromImageRequest) error {
+	if err := checkGPUsKnown(ctx, tx, r.Overrides, nil); err != nil {
+		return err
+	}
 	switch p := auth.PrincipalOf(ctx); {
 	case p.IsOperator():
 		return nil
@@ -100,6 +107,15 @@ func CheckRestart(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, traffic 
 	return cmp.Or(checkStoredEgress(p, s, d), checkRuntime(ctx, tx, p, r, t, s.HostID))
 }
 
+// checkGPUsKnown refuses cards, even to an operator, while a master of the previous release may run. That master would
+// start sandboxes from the stored request without them.
+func checkGPUsKnown(ctx context.Context, tx *store.Tx, t *client.ContainerOverride, requested []client.Container) error {
+	if spec.GPU(t, requested).Count == 0 {
+		return nil
+	}
+	return installdb.RequireCurrent(ctx, tx, "GPUs")
+}
+
 // chargedSpec returns the template's settings that need p's grants. Those of the operator's own
 // templates need none when the controller starts a run from one.
 func chargedSpec(p auth.Principal, d template.Definition) (spec.StoredTemplate, error) {
@@ -130,6 +146,9 @@ func hostChoice(r client.SandboxCreateRequest, annotations map[string]string) st
 func checkRuntime(ctx context.Context, tx *store.Tx, p auth.Principal, r client.SandboxCreateRequest, t spec.StoredTemplate, at host.ID) error {
 	if len(spec.Mounts(t.Overrides, r.Containers)) > 0 && !p.Grants.HostMounts {
 		return p.MissingGrant("mounting a host directory", "host_mounts")
+	}
+	if spec.GPU(t.Overrides, r.Containers).Count > 0 && !p.Grants.GPUs {
+		return p.MissingGrant("a GPU", "gpus")
 	}
 	security := spec.Security(t.Overrides, r.Containers)
 	privileges, err := spec.Privileges(security)

@@ -80,7 +80,7 @@ func registrationOf(req roleapi.HostRegisterRequest) host.Registration {
 		InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
 		Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
 		Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver, Restore: req.Restore,
-		DriverCapabilities: req.DriverCapabilities, Guest: req.Guest, Machine: req.Machine,
+		DriverCapabilities: req.DriverCapabilities, Guest: req.Guest, Machine: req.Machine, GPU: req.GPU,
 		EgressProxy: req.EgressProxy, EgressForms: req.EgressForms, MicroVMCapabilities: req.MicroVMCapabilities,
 		TemplateCache: req.TemplateCache, RunscCapabilities: req.RunscCapabilities,
 	}

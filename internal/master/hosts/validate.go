@@ -56,6 +56,8 @@ func checkRegistration(r roleapi.HostRegisterRequest) error {
 		return fault.New(fault.InvalidInput, "driver_capabilities must describe only drivers")
 	case len(r.Guest) > maxNameLength:
 		return fault.New(fault.InvalidInput, "guest_sha256 must have at most %d characters", maxNameLength)
+	case len(r.GPU.Model) > maxNameLength || len(r.GPU.Driver) > maxNameLength:
+		return fault.New(fault.InvalidInput, "gpu.model and gpu.driver must have at most %d characters", maxNameLength)
 	case r.Revision < 0:
 		return fault.New(fault.InvalidInput, "revision %d: must not be negative", r.Revision)
 	}
@@ -124,7 +126,7 @@ func checkAmounts(what string, r host.Resources) error {
 	for _, f := range []struct {
 		name  string
 		value int64
-	}{{"milli_cpu", r.MilliCPU}, {"mem_bytes", r.MemBytes}, {"disk_bytes", r.DiskBytes}, {"slots", r.Slots}} {
+	}{{"milli_cpu", r.MilliCPU}, {"mem_bytes", r.MemBytes}, {"disk_bytes", r.DiskBytes}, {"slots", r.Slots}, {"gpus", r.GPUs}} {
 		if f.value < 0 || f.value > maxAmount {
 			return fault.New(fault.InvalidInput, "%s.%s %d: must be 0 to %d", what, f.name, f.value, int64(maxAmount))
 		}

@@ -26,7 +26,7 @@ func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record, p
 		RegisteredAt: httpapi.OptionalTimestamp(f.RegisteredAt),
 		Drivers:      f.OfferedDrivers(), DefaultDriver: cmp.Or(f.DefaultDriver, host.DriverRunsc),
 		RunscCapabilities: f.RunscCapabilities, MicroVMCapabilities: f.MicroVMCapabilities,
-		WakeRoomBytes: f.Sleepers.WakeRoom,
+		WakeRoomBytes: f.Sleepers.WakeRoom, GPUModel: f.GPU.Model, GPUDriver: f.GPU.Driver,
 		Usage: client.HostUsage{
 			CPUType: f.Usage.CPUType, CPULoad: f.Usage.CPULoad, MemUsedMiB: f.Usage.MemUsedBytes >> 20,
 			DataDisk: f.Usage.DataDisk, StorageDisk: f.Usage.StorageDisk, SysDisk: f.Usage.SysDisk,

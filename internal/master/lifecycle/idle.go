@@ -19,7 +19,8 @@ func (svc *Service) PauseIdle(ctx context.Context, on host.ID, idle map[string]i
 		svc.Tasks.Go(ctx, func(ctx context.Context) {
 			err := svc.pauseIdle(ctx, on, sandbox.ID(id), sandbox.Generation(generation))
 			code := fault.Of(err)
-			if err != nil && ctx.Err() == nil && code != fault.StateConflict && code != fault.SandboxNotFound && code != fault.SandboxGone {
+			expected := code == fault.StateConflict || code == fault.SandboxNotFound || code == fault.SandboxGone || code == fault.GPUInUse
+			if err != nil && ctx.Err() == nil && !expected {
 				svc.Log.WarnContext(ctx, "failed to pause an idle sandbox; will retry",
 					slog.String("sandbox_id", id), slog.String("error", err.Error()))
 			}

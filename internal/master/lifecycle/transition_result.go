@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -182,9 +183,9 @@ func (svc *Service) applyResult(
 		l.Pending.CountedFailures = pending.CountedFailures
 		l.Pending.RetryUS = s.ExpiresAt.UnixMicro()
 		// An operator can fix a full or failed disk without data loss, and a lost response may have
-		// reported one. Nested networks and a retired runtime do not prevent the last attempt, which saves only the files.
-		if isDefinitive(cause) && !errors.Is(cause, fault.DiskFull) &&
-			!errors.Is(cause, fault.DiskFailed) && !errors.Is(cause, fault.NestedNetworks) && !errors.Is(cause, fault.RuntimeRetired) {
+		// reported one. The other causes do not prevent the last attempt, which saves only the files.
+		excused := []error{fault.DiskFull, fault.DiskFailed, fault.NestedNetworks, fault.GPUInUse, fault.RuntimeRetired}
+		if isDefinitive(cause) && !slices.ContainsFunc(excused, func(code error) bool { return errors.Is(cause, code) }) {
 			l.Pending.CountedFailures++
 		}
 	}

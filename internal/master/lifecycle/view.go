@@ -57,6 +57,7 @@ func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 		Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
 	view.Name = s.Name
+	view.GPUs = s.Resources.GPUs
 	view.NamedVolumes = spec.NamedVolumes(s)
 	view.Moving = s.Moving()
 	view.IdlePauseMS = s.Options.IdlePauseMS

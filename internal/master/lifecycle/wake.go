@@ -52,7 +52,7 @@ func (r *resumer) authorize(ctx context.Context) error {
 	}
 	r.Authorized = true
 	if !r.call.Patient {
-		r.deadline = time.Now().Add(r.svc.TransitionTimeout)
+		r.deadline = time.Now().Add(r.row.WakeLimit(r.svc.TransitionTimeout))
 	}
 	r.stopWanting = periodic.Start(ctx, wakePoll, func(ctx context.Context) {
 		_ = r.svc.want(ctx, r.id) // The next poll retries after a failure.
@@ -176,6 +176,9 @@ func (svc *Service) resumeNeeds(ctx context.Context, s sandbox.Sandbox, call san
 	}
 	need := scheduler.Request{
 		Sandbox: s.ID, Template: s.TemplateID, Labels: s.Metadata, Resources: s.Resources, Direct: s.HostID, Wake: true,
+	}
+	if s.Resources.GPUs > 0 {
+		need.Driver = s.Lifecycle.Driver // The host's default may be unable to use cards.
 	}
 	f, _ := view.Host(s.HostID)
 	need.Resources.DiskBytes = room.OfferOf(&f).ToResume(s.Resources.DiskBytes, s.Lifecycle.SavedBytes)

@@ -101,6 +101,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		gauge(d, float64(r.MemBytes), "memory")
 		gauge(d, float64(r.DiskBytes), "disk")
 		gauge(d, float64(r.Slots), "sandboxes")
+		gauge(d, float64(r.GPUs), "gpus")
 	}
 	for problem, n := range s.problems {
 		gauge(suspendedDesc, float64(n), string(problem))

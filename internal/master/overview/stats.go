@@ -49,17 +49,18 @@ func add(sum *client.Amounts, r host.Resources) {
 	sum.MilliCPU += r.MilliCPU
 	sum.MemBytes += r.MemBytes
 	sum.DiskBytes += r.DiskBytes
+	sum.GPUs += r.GPUs
 }
 
 func (svc Service) addTotals(ctx context.Context, tx *store.Tx, s *client.Stats) error {
 	p := auth.PrincipalOf(ctx)
-	s.Quota = client.Amounts{Sandboxes: p.Quota.Sandboxes, MilliCPU: p.Quota.CPUMillis, MemBytes: p.Quota.MemoryBytes, DiskBytes: p.Quota.DiskBytes}
+	s.Quota = client.Amounts{Sandboxes: p.Quota.Sandboxes, MilliCPU: p.Quota.CPUMillis, MemBytes: p.Quota.MemoryBytes, DiskBytes: p.Quota.DiskBytes, GPUs: p.Quota.GPUs}
 	s.Sandboxes = map[string]int64{}
 	totals, err := sandboxdb.TotalsByState(ctx, tx)
 	for _, t := range totals {
 		s.Sandboxes[roleapi.SandboxStatus.WireName(t.State)] += t.Sandboxes
 		if !t.Unconfirmed {
-			add(&s.Used, host.Resources{Slots: t.Sandboxes, MilliCPU: t.MilliCPU, MemBytes: t.MemBytes, DiskBytes: t.DiskBytes})
+			add(&s.Used, host.Resources{Slots: t.Sandboxes, MilliCPU: t.MilliCPU, MemBytes: t.MemBytes, DiskBytes: t.DiskBytes, GPUs: t.GPUs})
 		}
 	}
 	if err != nil || !p.IsOperator() {

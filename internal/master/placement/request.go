@@ -34,6 +34,7 @@ func (r *Rules) Request(
 		Sandbox: s.ID, Template: t.ID, Artifact: t.ArtifactID, Labels: s.Metadata, Resources: s.Resources,
 		InstanceType: cmp.Or(create.InstanceType, t.InstanceType),
 		Driver:       resolved.Driver,
+		GPUTypes:     resolved.GPUTypes,
 		EgressProxy:  netpolicy.NeedsProxy(resolved.Egress),
 		Pause:        create.OnTimeout == client.OnTimeoutPause,
 		IdlePause:    create.IdlePauseMS > 0,

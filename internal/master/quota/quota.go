@@ -29,23 +29,28 @@ type Demand struct {
 	MilliCPU  int64
 	MemBytes  int64
 	DiskBytes int64
+	GPUs      int64
 }
 
 // Add returns d plus n times o.
 func (d Demand) Add(o Demand, n int64) Demand {
-	return Demand{d.Sandboxes + n*o.Sandboxes, d.MilliCPU + n*o.MilliCPU, d.MemBytes + n*o.MemBytes, d.DiskBytes + n*o.DiskBytes}
+	return Demand{
+		d.Sandboxes + n*o.Sandboxes, d.MilliCPU + n*o.MilliCPU, d.MemBytes + n*o.MemBytes, d.DiskBytes + n*o.DiskBytes, d.GPUs + n*o.GPUs,
+	}
 }
 
 // ForCreate returns the demand of new sandboxes of the given sizes.
 func ForCreate(sizes ...host.Resources) (d Demand) {
 	for _, r := range sizes {
-		d = Demand{d.Sandboxes + 1, d.MilliCPU + r.MilliCPU, d.MemBytes + r.MemBytes, d.DiskBytes + r.DiskBytes}
+		d = Demand{d.Sandboxes + 1, d.MilliCPU + r.MilliCPU, d.MemBytes + r.MemBytes, d.DiskBytes + r.DiskBytes, d.GPUs + r.GPUs}
 	}
 	return d
 }
 
 // ForResume returns the demand of a paused sandbox, which has kept its slot and its disk.
-func ForResume(r host.Resources) Demand { return Demand{MilliCPU: r.MilliCPU, MemBytes: r.MemBytes} }
+func ForResume(r host.Resources) Demand {
+	return Demand{MilliCPU: r.MilliCPU, MemBytes: r.MemBytes, GPUs: r.GPUs}
+}
 
 // ForSnapshot returns the most that a snapshot of a sandbox can store. Its row holds that much until
 // the host reports the size.
@@ -217,6 +222,7 @@ func (a *Account) items(d Demand) []item {
 		{"cpu", a.limit.CPUMillis, a.held.MilliCPU, d.MilliCPU, func(n int64) string { return count(n) + "m" }, "pause or delete sandboxes"},
 		{"memory", a.limit.MemoryBytes, a.held.MemBytes, d.MemBytes, formatBytes, "pause or delete sandboxes"},
 		{"disk", a.limit.DiskBytes, a.held.DiskBytes, d.DiskBytes, formatBytes, "delete sandboxes, snapshots or volumes"},
+		{"gpus", a.limit.GPUs, a.held.GPUs, d.GPUs, count, "pause or delete sandboxes with GPUs"},
 		{"creates_per_second", a.limit.CreatesPerSecond, a.creates, d.Sandboxes, count, "retry in a second, with no more sandboxes in one request than the limit"},
 	}
 }
@@ -242,6 +248,7 @@ func (a *Account) add(d Demand) {
 	a.held.MilliCPU += d.MilliCPU
 	a.held.MemBytes += d.MemBytes
 	a.held.DiskBytes += d.DiskBytes
+	a.held.GPUs += d.GPUs
 	a.creates += d.Sandboxes
 }
 

@@ -95,7 +95,7 @@ func (rep Reporter) report(ctx context.Context, tx *store.Tx, q url.Values) (res
 		resp.Data = append(resp.Data, client.TenantUsage{
 			Tenant: t.Slug, SandboxSeconds: u.SandboxSeconds, CPUSeconds: u.MilliCPUSeconds / 1000,
 			MemoryGiBSeconds: u.MemByteSeconds / (1 << 30), DiskGiBSeconds: u.DiskByteSeconds / (1 << 30),
-			Current: client.TenantHoldings{Sandboxes: held.Sandboxes, CPUMillis: held.MilliCPU, MemoryBytes: held.MemBytes, DiskBytes: held.DiskBytes, StorageBytes: stored.Used()},
+			Current: client.TenantHoldings{Sandboxes: held.Sandboxes, CPUMillis: held.MilliCPU, MemoryBytes: held.MemBytes, DiskBytes: held.DiskBytes, StorageBytes: stored.Used(), GPUs: held.GPUs},
 			Quota:   client.TenantQuota(t.Quota),
 		})
 	}

@@ -176,7 +176,9 @@ func (rc *Reconciler) recoverSandbox(
 		ID: sandbox.ID(o.ID), Tenant: from.Tenant, Name: from.Name,
 		TemplateID: template.ID(b.GetTemplateId()), HostID: q.host.ID, State: sandbox.State(o.State),
 		Version: from.row.Version, IP: b.GetIp(), Metadata: from.row.Metadata, CreatedAt: b.GetCreatedAt().AsTime(),
-		Resources: host.Resources{MilliCPU: size.GetMilliCpu(), MemBytes: size.GetMemBytes(), DiskBytes: size.GetDiskBytes()},
+		Resources: host.Resources{
+			MilliCPU: size.GetMilliCpu(), MemBytes: size.GetMemBytes(), DiskBytes: size.GetDiskBytes(), GPUs: size.GetGpus(),
+		},
 		Lifecycle: sandbox.Lifecycle{
 			Generation: sandbox.Generation(b.GetGeneration()), Driver: b.GetDriver(),
 			WithMemory: b.GetWithMemory(), SavedBytes: b.GetKeptBytes(),

@@ -23,6 +23,7 @@ type Resolved struct {
 	Driver    string         // empty for the host's default
 	Resources host.Resources // DiskBytes is the size of the writable layer
 	ShmBytes  int64          // 0: DefaultShmBytes
+	GPUTypes  []string       // the acceptable types of Resources.GPUs; empty: any
 	OpenFiles uint64         // 0: the driver's default
 
 	Command       []string
@@ -88,8 +89,11 @@ func Resolve(image template.ImageConfig, t StoredTemplate, req client.SandboxCre
 	if r.Resources, err = Resources(t.Overrides, requested, disk); err != nil {
 		return r, err
 	}
+	gpu := GPU(t.Overrides, req.Containers)
+	r.Resources.GPUs = gpu.Count
+	r.GPUTypes = gpu.Types
 	r.ShmBytes, err = ShmSize(t.Overrides, req.Containers)
-	return r, err
+	return r, cmp.Or(err, checkGPUUse(gpu, r.Driver, r.Privileges))
 }
 
 // HostRequest returns the call that creates such a sandbox. The caller adds its identity and its sources.
@@ -97,8 +101,10 @@ func (r *Resolved) HostRequest() *hostpb.CreateSandboxRequest {
 	size := r.Resources
 	return &hostpb.CreateSandboxRequest{
 		Driver: r.Driver, WritableBytes: size.DiskBytes, ShmBytes: r.ShmBytes, OpenFiles: r.OpenFiles,
-		Resources: &hostpb.Resources{MilliCpu: size.MilliCPU, MemBytes: size.MemBytes, DiskBytes: size.DiskBytes, Slots: size.Slots},
-		Command:   r.Command, Envs: r.Envs, WorkingDir: r.WorkingDir, User: r.User,
+		Resources: &hostpb.Resources{
+			MilliCpu: size.MilliCPU, MemBytes: size.MemBytes, DiskBytes: size.DiskBytes, Slots: size.Slots, Gpus: size.GPUs,
+		},
+		Command: r.Command, Envs: r.Envs, WorkingDir: r.WorkingDir, User: r.User,
 		PreferredUser: r.PreferredUser, Probe: probeProto(r.Probe),
 		Privileges: r.Privileges, Mounts: r.Mounts, Egress: r.Egress, ExposedPorts: r.Ports, Resolver: r.Resolver,
 		Downloads: r.Downloads,

@@ -16,7 +16,7 @@ func TestEveryFieldIsClassifiedForTheHost(t *testing.T) {
 		"Driver": sent, "ShmBytes": sent, "OpenFiles": sent, "Privileges": sent, "Mounts": sent,
 		"Command": sent, "Envs": sent, "WorkingDir": sent, "User": sent, "PreferredUser": sent, "Probe": sent,
 		"Egress": sent, "Ports": sent, "Resolver": sent, "Labels": sent, "CheckpointTerms": sent, "PreloadKey": sent,
-		"Downloads": sent, "Network": masterOnly, "Annotations": masterOnly,
+		"Downloads": sent, "Resources.GPUs": sent, "GPUTypes": masterOnly, "Network": masterOnly, "Annotations": masterOnly,
 	}, func(t *testing.T, path string, want bool) {
 		var a, b Resolved
 		fields.Set(&a, path, 1)

@@ -134,6 +134,7 @@ func WithSize(stored []byte, reported *hostpb.Resources) ([]byte, error) {
 	requested := size.quantities()
 	if old := s.Containers[0].Resources; old != nil {
 		requested.Shm = old.Shm
+		requested.GPU = old.GPU
 	}
 	s.Size = size
 	s.Containers[0].Resources = requested

@@ -13,6 +13,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
@@ -126,6 +127,11 @@ func CheckLimits(d *client.DNSConfig, l *client.RLimit, q *client.ResourceSpec) 
 	if q != nil && q.Limit != nil {
 		if lim := *q.Limit; lim.CPU != "" && lim.CPU != q.CPU || lim.Mem != "" && lim.Mem != q.Mem {
 			return fault.New(fault.Unsupported, "resources.limit must equal cpu and mem, or be omitted")
+		}
+	}
+	if q != nil && q.GPU != nil {
+		if err := host.CheckGPUs(q.GPU.Count, q.GPU.Types); err != nil {
+			return err
 		}
 	}
 	return checkDNS(d)

@@ -95,6 +95,9 @@ func normalizeSpec(r *client.FromImageRequest) error {
 	if _, err := spec.Resources(r.Overrides, nil, 0); err != nil {
 		return err
 	}
+	if err := spec.CheckTemplateGPU(r.Overrides, r.Driver); err != nil {
+		return err
+	}
 	if _, err := spec.ShmSize(r.Overrides, nil); err != nil {
 		return err
 	}

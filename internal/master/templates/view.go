@@ -164,7 +164,11 @@ func templateSizes(r client.FromImageRequest) *client.TemplateResources {
 	if cmp.Or(err, resErr, shmErr, maxErr) != nil {
 		return nil
 	}
-	return &client.TemplateResources{MilliCPU: res.MilliCPU, MemBytes: res.MemBytes, DiskBytes: disk, ShmBytes: cmp.Or(shm, spec.DefaultShmBytes), MaxMilliCPU: most.MilliCPU, MaxMemBytes: most.MemBytes}
+	sizes := &client.TemplateResources{MilliCPU: res.MilliCPU, MemBytes: res.MemBytes, DiskBytes: disk, ShmBytes: cmp.Or(shm, spec.DefaultShmBytes), MaxMilliCPU: most.MilliCPU, MaxMemBytes: most.MemBytes}
+	if gpu := spec.GPU(r.Overrides, nil); gpu.Count > 0 {
+		sizes.GPU = &gpu
+	}
+	return sizes
 }
 
 // sizeWarnings describes what is probably unintended in the sizes of a stored

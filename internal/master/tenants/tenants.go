@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
@@ -61,6 +62,11 @@ func (svc *Service) create(ctx context.Context, tx *store.Tx, req client.TenantC
 }
 
 func save(ctx context.Context, tx *store.Tx, action string, t tenant.Tenant) error {
+	if t.Grants.GPUs || t.Quota.GPUs > 0 { // A master of the previous release would drop them with its next change.
+		if err := installdb.RequireCurrent(ctx, tx, "GPUs"); err != nil {
+			return err
+		}
+	}
 	if err := tenantdb.SaveSettings(ctx, tx, t); err != nil {
 		return err
 	}

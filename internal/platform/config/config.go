@@ -248,6 +248,7 @@ type Cubelet struct {
 	Runc              string        `yaml:"runc" env:"PADDOCK_RUNC" doc:"path, or name in PATH, of the oci driver's runtime"`
 	Runsc             string        `yaml:"runsc" env:"PADDOCK_RUNSC" doc:"path of the gVisor runtime; empty: runsc next to the paddock binary"`
 	RunscPlatform     string        `yaml:"runsc_platform" env:"PADDOCK_RUNSC_PLATFORM" doc:"how gVisor intercepts system calls: systrap works everywhere; kvm needs /dev/kvm and is meant for bare metal"`
+	GPUSpec           string        `yaml:"gpu_spec" env:"PADDOCK_GPU_SPEC" doc:"path of the CDI specification of this host's NVIDIA cards; empty: nvidia.yaml or nvidia.json in /var/run/cdi or /etc/cdi, if there is one; none: offer no cards"`
 	PinSmallSandboxes bool          `yaml:"pin_small_sandboxes" env:"PADDOCK_PIN_SMALL_SANDBOXES" doc:"keep each systrap sandbox on one core if it has at most one CPU, or while it does one thing at a time, which makes its system calls faster"`
 	ShareMemory       bool          `yaml:"share_memory" env:"PADDOCK_SHARE_MEMORY" doc:"let the gVisor sandboxes of one tenant that start from the same snapshot or startup checkpoint share its memory and files until they write them; false: each gets a full copy"`
 	CgroupParent      string        `yaml:"cgroup_parent" env:"PADDOCK_CGROUP_PARENT" doc:"cgroup that holds the sandboxes' cgroups and whose limits bound the host's capacity, such as /system.slice/paddock-sandboxes.service; empty: the root, with the limits of the cubelet's own cgroup"`

@@ -51,6 +51,9 @@ func (c *Cubelet) admit(e journal.Entry, space *diskClaim) (s *Runner, owner boo
 	if err := c.ledger.checkAdmissionLocked(e); err != nil {
 		return nil, false, err
 	}
+	if err := c.assignCardsLocked(&e); err != nil {
+		return nil, false, err
+	}
 	disk := room.Claim{Kind: room.Create, Bytes: e.Resources.DiskBytes + newBytes, Disk: e.Resources.DiskBytes}
 	if err := space.checkLocked(diskNeed{
 		Claim: disk, what: "sandbox " + e.ID,
@@ -124,6 +127,9 @@ func (c *Cubelet) admitNextLocked(
 		return nil, err
 	}
 	if err := c.ledger.checkAdmissionLocked(e); err != nil {
+		return nil, err
+	}
+	if err := c.assignCardsLocked(&e); err != nil {
 		return nil, err
 	}
 	if s.state == paused {

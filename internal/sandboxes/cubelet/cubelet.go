@@ -181,6 +181,9 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	if err := c.openDrivers(); err != nil {
 		return nil, err
 	}
+	if err := c.openGPUs(ctx); err != nil {
+		return nil, err
+	}
 	if err := c.openHostResources(ctx, tag); err != nil {
 		return nil, err
 	}
@@ -214,6 +217,7 @@ func (c *Cubelet) openHostResources(ctx context.Context, tag string) error {
 	if c.physical, c.ledger.defaultAllocatable, err = sysstat.Capacity(c.dir, c.cfg.Cubelet); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "host capacity")
 	}
+	c.ledger.defaultAllocatable.GPUs = int64(len(c.gpus.Cards))
 	return c.ledger.openQuota()
 }
 

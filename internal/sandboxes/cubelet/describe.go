@@ -176,7 +176,7 @@ func (s *Runner) stat(ctx context.Context) *hostpb.SandboxStats {
 }
 
 func protoResources(r host.Resources) *hostpb.Resources {
-	return &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots}
+	return &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots, Gpus: r.GPUs}
 }
 
 // Volumes describes all volumes of the host.

@@ -130,6 +130,8 @@ func (env *environment) checkDriver(e journal.Entry) error {
 		return can.Refuse("read-only volumes")
 	case (e.Snapshot != "" || e.Saved != nil) && !can.SavesFiles:
 		return can.Refuse("starts from saved state")
+	case e.Resources.GPUs > 0:
+		return env.gpus.check(e.Driver)
 	}
 	return nil
 }

@@ -47,6 +47,7 @@ type environment struct {
 	images   *images.Store
 	prepared *prepared.Cache
 	guests   guestfile.Supply
+	gpus     hostGPUs
 	volumes  volume.Store
 	metrics  metrics
 	gate     startGate

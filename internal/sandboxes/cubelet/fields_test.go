@@ -27,10 +27,11 @@ func TestEveryFieldIsClassifiedForPoolsAndCheckpoints(t *testing.T) {
 	env := &environment{drivers: map[string]runtime.Driver{"": d, "1": d, "2": d}}
 	fields.Each[journal.Spec](t, map[string]class{
 		"TemplateID": fixed, "ArtifactID": fixed, "Driver": fixed, "Writable": fixed, "OpenFiles": fixed, "HostGuest": fixed,
-		"Resources": program, "Shm": program, "Envs": program, "Command": program, "WorkingDir": program, "User": program,
+		"Resources.MilliCPU": program, "Resources.MemBytes": program, "Resources.DiskBytes": program, "Resources.Slots": program,
+		"Shm": program, "Envs": program, "Command": program, "WorkingDir": program, "User": program,
 		"Probe": program, "Resolver": program, "Tenant": program, "PreloadKey": program,
 		"ID": late, "Hostname": late, "Metadata": late, "CreatedAt": late, "PreferredUser": late, "Terms": late, "Secrets": late, "Record": late, "IdlePause": late,
-		"Privileges": cold, "HostMounts": cold, "Volumes": cold, "ReadOnlyVolumes": cold, "Downloads": cold,
+		"Privileges": cold, "HostMounts": cold, "Volumes": cold, "ReadOnlyVolumes": cold, "Downloads": cold, "Resources.GPUs": cold,
 		"Standby":  {separates, applied},
 		"Snapshot": {applied, excludes}, // a standby can restore any
 	}, func(t *testing.T, path string, want class) {

@@ -36,10 +36,12 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	if err != nil {
 		return roleapi.HostRegisterRequest{}, err
 	}
+	physical.GPUs = int64(len(c.gpus.Cards))
 	can := map[string]host.DriverCapabilities{}
 	for _, name := range l.Drivers {
 		driver := c.capabilities(name).DriverCapabilities
 		driver.Downloads = driver.ReadOnlyVolumes // The host mounts a recording itself, but admits it like any volume.
+		driver.GPUs = c.gpus.check(name) == nil
 		can[name] = driver
 	}
 	c.ledger.Lock()
@@ -53,7 +55,7 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true,
 		EgressForms: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
 		MicroVMCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverMicroVM),
-		DriverCapabilities:  can, Guest: c.guests.Current(),
+		DriverCapabilities:  can, Guest: c.guests.Current(), GPU: c.gpus.GPU,
 	}, nil
 }
 

@@ -38,6 +38,10 @@ type idleTimer struct {
 	detached  map[string]time.Time // by command ID: until when its client may return
 	failures  int
 	timer     *time.Timer
+
+	// Only a sandbox with cards has these: see inspectCardUse.
+	cpu         cpuMark // from the end of the last use or the last inspection
+	sparesCards bool    // an inspection since the last use has found that nothing needs them
 }
 
 func (t *idleTimer) remaining() time.Duration {
@@ -49,6 +53,11 @@ func (t *idleTimer) remaining() time.Duration {
 }
 
 func (s *Runner) isIdleLocked() bool {
+	return s.isUnusedLocked() && (s.spec.Resources.GPUs == 0 || s.idle.sparesCards)
+}
+
+// isUnusedLocked reports whether s has had no call for the time of its idle pause.
+func (s *Runner) isUnusedLocked() bool {
 	return s.spec.IdlePause > 0 && s.state == running && s.idle.uses == 0 && s.idle.remaining() <= 0
 }
 
@@ -61,8 +70,11 @@ func (s *Runner) Use(ctx context.Context) (_ context.Context, cancel context.Can
 	s.update(func() { s.idle.uses++ })
 	return ctx, sync.OnceFunc(func() {
 		end()
+		cpu := s.markCPU()
 		s.update(func() {
 			s.idle.uses--
+			s.idle.cpu = cpu
+			s.idle.sparesCards = false
 			s.idle.due = time.Now().Add(s.spec.IdlePause)
 			s.armIdleLocked(s.idle.remaining())
 		})
@@ -95,7 +107,11 @@ func (s *Runner) idleEventLocked(on event) {
 		return
 	}
 	t := &s.idle
-	if on == onReverted && s.reason == sandbox.ReasonIdle {
+	t.cpu = cpuMark{}
+	t.sparesCards = false
+	// A program that has opened the device just before the pause is no reason to keep the card for longer than it runs.
+	openedDevice := s.status.Failed != nil && s.status.Failed.Detail.Code == fault.GPUInUse.Name
+	if on == onReverted && s.reason == sandbox.ReasonIdle && !openedDevice {
 		t.notBefore = time.Now().Add(backoff.Delay(idleMinBackoff, idleMaxBackoff, t.failures))
 		t.failures++
 	}
@@ -112,6 +128,7 @@ func (s *Runner) armIdleLocked(d time.Duration) {
 		return
 	}
 	s.idle.timer = time.AfterFunc(d, func() {
+		s.inspectCardUse()
 		s.update(func() {
 			if s.isIdleLocked() {
 				s.env.heartbeatSoon()

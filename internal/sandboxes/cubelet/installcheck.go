@@ -75,6 +75,7 @@ func (in *install) parseSandbox() error {
 		e.Saved.WithMemory = false
 		e.Saved.Runtime = ""
 		e.Saved.Guest = ""
+		e.Saved.GPU = ""
 	}
 	for _, m := range e.Volumes {
 		in.ids = append(in.ids, m.ID)

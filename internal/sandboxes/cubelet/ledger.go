@@ -227,5 +227,9 @@ func (l *ledger) sharesPreloadLocked(s *Runner) bool {
 }
 
 func formatResources(r host.Resources) string {
-	return fmt.Sprintf("%dm CPU, %d MiB memory, %d MiB disk, %d slots", r.MilliCPU, r.MemBytes>>20, r.DiskBytes>>20, r.Slots)
+	text := fmt.Sprintf("%dm CPU, %d MiB memory, %d MiB disk, %d slots", r.MilliCPU, r.MemBytes>>20, r.DiskBytes>>20, r.Slots)
+	if r.GPUs != 0 {
+		text += fmt.Sprintf(", %d GPUs", r.GPUs)
+	}
+	return text
 }

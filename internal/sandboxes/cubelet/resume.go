@@ -112,6 +112,7 @@ func (s *Runner) revertToPaused(ctx context.Context, n *Runner, cause error) err
 	e.Network = n.status.Network
 	e.Released = n.status.Released
 	e.Kernel = n.status.Kernel
+	e.Cards = n.status.Cards
 	n.status = e.Status
 	s.ledger.Unlock()
 	n.retry("failed to release the resources of a failed resume", func(ctx context.Context) error {

@@ -27,7 +27,7 @@ func (s *Runner) transferTime() time.Duration {
 func (s *Runner) stateWriter() statestore.Writer {
 	size := sync.OnceValue(func() footprint { return s.footprint(supervisorTimeout) })
 	return statestore.Writer{
-		Spec: s.currentSpec(), Box: s.box.ID, Token: s.status.AccessToken, Driver: s.driver,
+		Spec: s.currentSpec(), Box: s.box.ID, Token: s.status.AccessToken, Driver: s.driver, GPU: s.status.GPU,
 		Guest: s.status.Guest, GuestPath: filepath.Join(s.guestDir(), guestfile.Path),
 		FileBytes: func() int64 { return size().files }, MemoryBytes: func() int64 { return size().memory }, RaiseMemory: s.raiseMemory,
 	}

@@ -120,6 +120,10 @@ func (s *Runner) startRuntime(ctx context.Context) error {
 	if err := s.shareRecording(ctx); err != nil {
 		return err
 	}
+	gpuDriver, err := s.supplyGPU()
+	if err != nil {
+		return err
+	}
 	guest, err := s.supplyGuest()
 	if err != nil {
 		return err
@@ -130,7 +134,7 @@ func (s *Runner) startRuntime(ctx context.Context) error {
 	if err := s.env.roots.AllowExec(&s.box); err != nil {
 		return err
 	}
-	if err := s.env.roots.Compose(&s.box, guest); err != nil {
+	if err := s.env.roots.Compose(&s.box, guest, gpuDriver); err != nil {
 		return err
 	}
 	if s.spec.Standby {
@@ -268,8 +272,8 @@ func (s *Runner) endHold(ctx context.Context) error {
 
 func guestSettings(e journal.Entry) guestclient.Settings {
 	return guestclient.Settings{
-		EnvVars: e.Envs, AccessToken: e.AccessToken, DefaultUser: e.User, PreferredUser: e.PreferredUser, DefaultWorkdir: e.WorkingDir,
-		SandboxID: e.ID, TemplateID: e.TemplateID,
+		EnvVars: variablesOf(e), AccessToken: e.AccessToken, DefaultUser: e.User, PreferredUser: e.PreferredUser,
+		DefaultWorkdir: e.WorkingDir, SandboxID: e.ID, TemplateID: e.TemplateID,
 		OpenDirs: e.PreferredUser != "" && e.PreferredUser != "root", // only E2B's API prefers a user, and CubeSandbox's is root
 	}
 }

@@ -77,7 +77,8 @@ func (c *Cubelet) takeSnapshot(ctx context.Context, s *Runner, snap *statestore.
 	saved, err := c.writeSnapshot(ctx, s, snap)
 	if err = savedstate.OrDiskFault(err); err != nil {
 		specific := []*fault.Code{
-			fault.DiskFull, fault.Unsupported, fault.NestedNetworks, fault.RuntimeRetired, fault.SandboxGone, fault.MemoryImageDamaged,
+			fault.DiskFull, fault.Unsupported, fault.NestedNetworks, fault.GPUInUse, fault.RuntimeRetired,
+			fault.SandboxGone, fault.MemoryImageDamaged,
 		}
 		if !slices.ContainsFunc(specific, func(code *fault.Code) bool { return errors.Is(err, code) }) {
 			err = fault.Wrap(fault.SnapshotFailed, err, "snapshot %s of sandbox %s", snap.ID, s.id)

@@ -90,7 +90,7 @@ func (c *Cubelet) tryTransfer(ctx context.Context, t *transfer, admitLocked func
 
 // restorable describes the saved state that this host can restore.
 func (env *environment) restorable() *host.Restore {
-	r := &host.Restore{Arch: goruntime.GOARCH, Guests: true, Areas: true, Saves: map[string]host.Needs{}}
+	r := &host.Restore{Arch: goruntime.GOARCH, Guests: true, Areas: true, GPU: env.gpus.String(), Saves: map[string]host.Needs{}}
 	_, r.TakesRuntimes = env.drivers[host.DriverRunsc]
 	if d, ok := env.drivers[host.DriverRunsc].(*runsc.Driver); ok {
 		r.Runsc = d.InstalledVersion()

@@ -157,7 +157,7 @@ func transitionError(ctx context.Context, code *fault.Code, s *Runner, err error
 		return fault.Wrap(fault.NetworkRulesLost, err, "sandbox %s", s.id)
 	}
 	for _, specific := range []*fault.Code{
-		fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.RuntimeRetired,
+		fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.RuntimeRetired, fault.GPUInUse,
 		fault.NestedNetworks, fault.InsufficientCapacity, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost,
 	} {
 		if errors.Is(err, specific) {

@@ -230,6 +230,7 @@ func (u *upload) describe(spec journal.Spec, source *statestore.Source, record a
 		needs := d.Needs(source.MemoryPath())
 		s.Runtime = needs.Runtime
 		s.CpuFeatures = needs.CPUFeatures
+		s.Gpu = source.GPU
 		s.WithGuest = source.Guest != ""
 	}
 	s.Record, err = json.Marshal(record)

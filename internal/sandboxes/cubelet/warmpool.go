@@ -61,7 +61,7 @@ func (s shape) reservation() host.Resources {
 // warmEligible reports whether a warm sandbox could serve e. Warm sandboxes have default privileges
 // and no host mounts, and not every driver supports them.
 func (env *environment) warmEligible(e journal.Spec) bool {
-	return e.Privileges == nil && len(e.HostMounts) == 0 && e.Downloads == nil &&
+	return e.Privileges == nil && len(e.HostMounts) == 0 && e.Downloads == nil && e.Resources.GPUs == 0 &&
 		len(e.Volumes)+len(e.ReadOnlyVolumes) == 0 && env.capabilities(e.Driver).WarmPools
 }
 

@@ -51,6 +51,7 @@ type Resources struct {
 	MemBytes  int64 `json:"mem_bytes"`
 	DiskBytes int64 `json:"disk_bytes"`
 	Slots     int64 `json:"slots"`
+	GPUs      int64 `json:"gpus,omitempty"`
 }
 
 // Candidate is a host that passed the filters.

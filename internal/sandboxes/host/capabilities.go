@@ -13,6 +13,7 @@ type DriverCapabilities struct {
 	ReadOnlyVolumes bool `json:"read_only_volumes,omitempty"` // it can mount stored versions of volumes
 	IdlePause       bool `json:"idle_pause,omitempty"`        // it supports idle pauses
 	Downloads       bool `json:"downloads,omitempty"`         // the host can record and replay its sandboxes' downloads
+	GPUs            bool `json:"gpus,omitempty"`              // it can give sandboxes the host's cards
 }
 
 // CapabilitiesOf returns the capabilities of a driver; empty: of the host's default.

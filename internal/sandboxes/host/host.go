@@ -34,26 +34,27 @@ func (id ID) NodeName() string {
 // Resources are amounts that a host offers or a sandbox requests. They are integers so that sums are exact:
 // CPU in millicores, memory and disk in bytes.
 type Resources struct {
-	MilliCPU  int64 `json:"milli_cpu"`  // CPU in thousandths of a core
-	MemBytes  int64 `json:"mem_bytes"`  // memory in bytes
-	DiskBytes int64 `json:"disk_bytes"` // disk space in bytes
-	Slots     int64 `json:"slots"`      // number of sandboxes
+	MilliCPU  int64 `json:"milli_cpu"`      // CPU in thousandths of a core
+	MemBytes  int64 `json:"mem_bytes"`      // memory in bytes
+	DiskBytes int64 `json:"disk_bytes"`     // disk space in bytes
+	Slots     int64 `json:"slots"`          // number of sandboxes
+	GPUs      int64 `json:"gpus,omitempty"` // number of whole cards
 }
 
 // Add returns r + o.
 func (r Resources) Add(o Resources) Resources {
-	return Resources{r.MilliCPU + o.MilliCPU, r.MemBytes + o.MemBytes, r.DiskBytes + o.DiskBytes, r.Slots + o.Slots}
+	return Resources{r.MilliCPU + o.MilliCPU, r.MemBytes + o.MemBytes, r.DiskBytes + o.DiskBytes, r.Slots + o.Slots, r.GPUs + o.GPUs}
 }
 
 // Sub returns r - o.
 func (r Resources) Sub(o Resources) Resources {
-	return Resources{r.MilliCPU - o.MilliCPU, r.MemBytes - o.MemBytes, r.DiskBytes - o.DiskBytes, r.Slots - o.Slots}
+	return Resources{r.MilliCPU - o.MilliCPU, r.MemBytes - o.MemBytes, r.DiskBytes - o.DiskBytes, r.Slots - o.Slots, r.GPUs - o.GPUs}
 }
 
-// Fits reports whether r is at most capacity in every dimension.
+// Fits reports whether r is at most capacity in every dimension. What needs no card fits even where cards are overdrawn.
 func (r Resources) Fits(capacity Resources) bool {
 	return r.MilliCPU <= capacity.MilliCPU && r.MemBytes <= capacity.MemBytes &&
-		r.DiskBytes <= capacity.DiskBytes && r.Slots <= capacity.Slots
+		r.DiskBytes <= capacity.DiskBytes && r.Slots <= capacity.Slots && r.GPUs <= max(0, capacity.GPUs)
 }
 
 // Registration is what a cubelet reports at startup. Only the host applies overcommit, and Allocatable
@@ -86,6 +87,7 @@ type Registration struct {
 	// Restore is nil if the cubelet cannot transfer saved state.
 	Restore *Restore `json:",omitempty"`
 	Machine Machine  `json:",omitempty"`
+	GPU     GPU      `json:",omitzero"`
 
 	// These are not read. A master of 0.6.0 needs them in the stored registration.
 	EgressForms, TemplateCache bool `json:",omitempty"`

@@ -38,6 +38,8 @@ type Restore struct {
 	Saves map[string]Needs `json:"saves,omitempty"`
 	// Runsc is the installed version of runsc, on which new sandboxes start.
 	Runsc string `json:"runsc,omitempty"`
+	// GPU is the model of the host's cards with the version of their driver, if it has any.
+	GPU string `json:"gpu,omitempty"`
 }
 
 // InstalledRunsc returns the version of runsc on which the host starts sandboxes, or "" if that is unknown.
@@ -55,6 +57,7 @@ type Needs struct {
 	CPUFeatures []string `json:"cpu_features,omitempty"` // names of CPU features
 	Guest       bool     `json:"guest,omitempty"`        // the memory comes with a guest other than its template's
 	Areas       bool     `json:"areas,omitempty"`        // the copy has live pages in place of an archive and an image
+	GPU         string   `json:"gpu,omitempty"`          // the model and the driver of the cards that the memory was saved with
 	// Supplied says that the masters can give Runtime to a host. It is not stored.
 	Supplied bool `json:"-"`
 	// Retired says that Runtime was retired for the whole installation. It is not stored.
@@ -76,6 +79,8 @@ func (r *Restore) Lacks(n Needs) string {
 	case n.Runtime != "" && !slices.Contains(r.Runtimes, n.Runtime) &&
 		(!n.Supplied || !r.TakesRuntimes || slices.Contains(r.Retired, n.Runtime)):
 		return "it lacks runtime " + n.Runtime
+	case n.GPU != "" && n.GPU != r.GPU:
+		return "it has no " + n.GPU
 	}
 	missing := slices.DeleteFunc(slices.Clone(n.CPUFeatures), func(f string) bool { return slices.Contains(r.CPUFeatures, f) })
 	if len(missing) > 0 {
@@ -90,7 +95,7 @@ func (r *Restore) Check() error {
 	if r == nil {
 		return nil
 	}
-	names := slices.Concat([]string{r.Arch, r.Runsc}, r.Runtimes, r.Retired, r.CPUFeatures)
+	names := slices.Concat([]string{r.Arch, r.Runsc, r.GPU}, r.Runtimes, r.Retired, r.CPUFeatures)
 	for driver, n := range r.Saves {
 		names = append(append(names, driver, n.Arch, n.Runtime), n.CPUFeatures...)
 	}

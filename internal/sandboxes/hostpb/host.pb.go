@@ -237,11 +237,13 @@ func (x *ErrorDetail) GetDamaged() bool {
 
 // Resources are integers, so that sums are exact.
 type Resources struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	MilliCpu      int64                  `protobuf:"varint,1,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`
-	MemBytes      int64                  `protobuf:"varint,2,opt,name=mem_bytes,json=memBytes,proto3" json:"mem_bytes,omitempty"`
-	DiskBytes     int64                  `protobuf:"varint,3,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
-	Slots         int64                  `protobuf:"varint,4,opt,name=slots,proto3" json:"slots,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	MilliCpu  int64                  `protobuf:"varint,1,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`
+	MemBytes  int64                  `protobuf:"varint,2,opt,name=mem_bytes,json=memBytes,proto3" json:"mem_bytes,omitempty"`
+	DiskBytes int64                  `protobuf:"varint,3,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
+	Slots     int64                  `protobuf:"varint,4,opt,name=slots,proto3" json:"slots,omitempty"`
+	// Whole cards. A create asks for them only of a host that registered this capability for the driver.
+	Gpus          int64 `protobuf:"varint,5,opt,name=gpus,proto3" json:"gpus,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,6 +302,13 @@ func (x *Resources) GetDiskBytes() int64 {
 func (x *Resources) GetSlots() int64 {
 	if x != nil {
 		return x.Slots
+	}
+	return 0
+}
+
+func (x *Resources) GetGpus() int64 {
+	if x != nil {
+		return x.Gpus
 	}
 	return 0
 }
@@ -5793,7 +5802,9 @@ type SavedState struct {
 	// In the order of the index.
 	Files []*StateFile `protobuf:"bytes,16,rep,name=files,proto3" json:"files,omitempty"`
 	// The memory comes with a guest other than its template's.
-	WithGuest     bool `protobuf:"varint,17,opt,name=with_guest,json=withGuest,proto3" json:"with_guest,omitempty"`
+	WithGuest bool `protobuf:"varint,17,opt,name=with_guest,json=withGuest,proto3" json:"with_guest,omitempty"`
+	// The model and the driver of the cards that the memory was saved with, if any.
+	Gpu           string `protobuf:"bytes,18,opt,name=gpu,proto3" json:"gpu,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5945,6 +5956,13 @@ func (x *SavedState) GetWithGuest() bool {
 		return x.WithGuest
 	}
 	return false
+}
+
+func (x *SavedState) GetGpu() string {
+	if x != nil {
+		return x.Gpu
+	}
+	return ""
 }
 
 type StateFile struct {
@@ -9369,13 +9387,14 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x16\n" +
 	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12\x1c\n" +
 	"\tretryable\x18\x05 \x01(\bR\tretryable\x12\x18\n" +
-	"\adamaged\x18\x06 \x01(\bR\adamaged\"z\n" +
+	"\adamaged\x18\x06 \x01(\bR\adamaged\"\x8e\x01\n" +
 	"\tResources\x12\x1b\n" +
 	"\tmilli_cpu\x18\x01 \x01(\x03R\bmilliCpu\x12\x1b\n" +
 	"\tmem_bytes\x18\x02 \x01(\x03R\bmemBytes\x12\x1d\n" +
 	"\n" +
 	"disk_bytes\x18\x03 \x01(\x03R\tdiskBytes\x12\x14\n" +
-	"\x05slots\x18\x04 \x01(\x03R\x05slots\"\xdf\x02\n" +
+	"\x05slots\x18\x04 \x01(\x03R\x05slots\x12\x12\n" +
+	"\x04gpus\x18\x05 \x01(\x03R\x04gpus\"\xdf\x02\n" +
 	"\x15EnsureArtifactRequest\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\x12\x10\n" +
@@ -9882,7 +9901,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"wake_bytes\x18\b \x01(\x03R\twakeBytes\x1aD\n" +
 	"\x16VolumeGenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcd\x04\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xdf\x04\n" +
 	"\n" +
 	"SavedState\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.paddock.host.v1.StateKindR\x04kind\x12\x0e\n" +
@@ -9909,7 +9928,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x06record\x18\x0f \x01(\fR\x06record\x120\n" +
 	"\x05files\x18\x10 \x03(\v2\x1a.paddock.host.v1.StateFileR\x05files\x12\x1d\n" +
 	"\n" +
-	"with_guest\x18\x11 \x01(\bR\twithGuest\"\xcc\x01\n" +
+	"with_guest\x18\x11 \x01(\bR\twithGuest\x12\x10\n" +
+	"\x03gpu\x18\x12 \x01(\tR\x03gpu\"\xcc\x01\n" +
 	"\tStateFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1b\n" +
 	"\tvolume_id\x18\x02 \x01(\tR\bvolumeId\x12\x16\n" +

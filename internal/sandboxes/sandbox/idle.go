@@ -23,6 +23,17 @@ func CheckIdlePause(d time.Duration) error {
 	return nil
 }
 
+// MaxGPUWait is how long the wake-up of a sandbox with cards may wait for its turn.
+const MaxGPUWait = time.Hour
+
+// WakeLimit returns how long a wake-up of s may wait for room, given the limit for a sandbox without cards.
+func (s Sandbox) WakeLimit(usual time.Duration) time.Duration {
+	if s.Resources.GPUs > 0 {
+		return max(usual, MaxGPUWait)
+	}
+	return usual
+}
+
 // WithEffectiveTimeout returns s with a timeout that is no shorter than the time that it has left. A connect or a refresh
 // can leave it more than its timeout, and a copy must not expire sooner than its source.
 func (s Sandbox) WithEffectiveTimeout(now time.Time) Sandbox {

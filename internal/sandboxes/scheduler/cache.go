@@ -16,6 +16,7 @@ type shape struct {
 	requested    [dims]int64
 	relaxed      int
 	onDemand     bool
+	sparesGPUs   bool
 }
 
 // maxFilters limits the filters of a profile.
@@ -71,11 +72,11 @@ func (c *cycle) cache(relaxed int) *shapeCache {
 	r := c.req
 	if !c.prof.cacheable || c.degraded || r.Explain || r.listAll || r.Affinity != nil || r.External != nil || r.Shares != nil ||
 		r.Direct != "" || r.Volumes || r.ReadOnly || r.Downloads || r.EgressProxy || r.Pin != "" || r.Unfit != nil || r.IdlePause ||
-		!r.isCreate() || c.evicting || len(r.Scope) > 0 || len(r.FetchScope) > 0 || len(r.Exclude) > 0 {
+		!r.isCreate() || c.evicting || len(r.Scope) > 0 || len(r.FetchScope) > 0 || len(r.Exclude) > 0 || r.Resources.GPUs > 0 {
 		return nil
 	}
 	l := c.ledger
-	key := shape{c.prof, r.Artifact, r.InstanceType, r.Driver, r.Pause, c.requested, relaxed, r.OnDemand}
+	key := shape{c.prof, r.Artifact, r.InstanceType, r.Driver, r.Pause, c.requested, relaxed, r.OnDemand, c.sparesGPUs}
 	m := l.cache[key]
 	if m == nil {
 		// Cache a shape only on its second use.

@@ -339,6 +339,8 @@ func compileProfile(at string, p Profile, c Config, f *errorList) *profile {
 }
 
 func (p *profile) compileFilters(at string, pre, rest []string, f *errorList) {
+	pre = withFilter(pre, rest, filterGPUHost)
+	rest = withFilter(rest, pre, filterGPUs)
 	for i, name := range slices.Concat(pre, rest) {
 		key := fmt.Sprintf("%sprefilters[%d]", at, i)
 		if i >= len(pre) {

@@ -13,16 +13,17 @@ import (
 // cycle is the working state of one decision. It precomputes the request so that evaluating a page takes
 // only a few loads. Its buffers are reused between decisions.
 type cycle struct {
-	s         *Scheduler
-	prof      *profile
-	view      *View
-	ledger    *Ledger
-	req       *Request
-	seed      uint64
-	now       int64
-	requested [dims]int64
-	degraded  bool
-	evicting  bool // the disk space of paused sandboxes counts as free
+	s          *Scheduler
+	prof       *profile
+	view       *View
+	ledger     *Ledger
+	req        *Request
+	seed       uint64
+	now        int64
+	requested  [dims]int64
+	degraded   bool
+	evicting   bool // the disk space of paused sandboxes counts as free
+	sparesGPUs bool // see runWithoutGPUHosts
 
 	// The current page: its index, hosts and reservations.
 	k int
@@ -41,6 +42,7 @@ type cycle struct {
 	preferred                          []bitset
 	spreads                            []spreadCounts
 	withArtifact, instanceType, driver *set
+	withGPUs                           *set
 	pressure                           []int32 // creates of this template, by lane
 
 	running     []int // indexes of the filters that run
@@ -92,6 +94,7 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 	}
 	c.withArtifact, _ = v.tags.get(tag{kind: tagArtifact, value: string(r.Artifact)})
 	c.instanceType, _ = v.tags.get(tag{kind: tagType, value: r.InstanceType})
+	c.withGPUs, _ = v.tags.get(tag{kind: tagGPUs})
 	c.driver = nil
 	switch {
 	case r.Downloads:
@@ -141,6 +144,7 @@ func (c *cycle) end() {
 	c.withArtifact = nil
 	c.instanceType = nil
 	c.driver = nil
+	c.withGPUs = nil
 	c.blocked = nil
 	c.explanation = nil
 }
@@ -180,7 +184,7 @@ func (c *cycle) selectFilters(relaxed []string) {
 
 func (c *cycle) runs(f *filter, relaxed []string) bool {
 	if c.req.Direct != "" {
-		return f.direct && (!c.req.Force || f.name == "scope")
+		return f.direct && (!c.req.Force || f.name == "scope" || f.name == filterGPUHost)
 	}
 	return len(relaxed) == 0 || !slices.Contains(relaxed, f.name)
 }
@@ -328,7 +332,7 @@ func (c *cycle) prepareScarce(terms []Term) {
 	for i := range c.s.scarce {
 		label := &c.s.scarce[i]
 		has, ok := c.view.tags.get(tag{kind: tagKey, key: label.Key})
-		if !ok {
+		if !ok || label.Key == scarceGPULabel && c.req.Resources.GPUs > 0 {
 			continue
 		}
 		n := len(c.view.pages)

@@ -48,6 +48,7 @@ func (n *Nearest) String() string {
 		{n.Short.MemBytes, formatSize(n.Short.MemBytes) + " more memory"},
 		{n.Short.DiskBytes, formatSize(n.Short.DiskBytes) + " more disk"},
 		{n.Short.Slots, fmt.Sprintf("%d more slots", n.Short.Slots)},
+		{n.Short.GPUs, fmt.Sprintf("%d more GPUs", n.Short.GPUs)},
 	} {
 		if part.n > 0 {
 			missing = append(missing, part.text)
@@ -163,7 +164,7 @@ func (c *cycle) placementError(d *Decision) error {
 	if c.req.Pin != "" {
 		reasons += "; its volumes are on host " + string(c.req.Pin)
 	}
-	reasons += c.unfitReasons()
+	reasons += c.unfitReasons() + c.gpuReasons()
 	hosts := "hosts"
 	if d.Considered == 1 {
 		hosts = "host"
@@ -190,7 +191,7 @@ func (c *cycle) droppedFor(plugin string, why *cause) (hosts int) {
 }
 
 // resourceFilters maps the filters that check free capacity to their dimensions.
-var resourceFilters = map[string]int{"cpu": dimCPU, "mem": dimMem, "disk": dimDisk, "slots": dimSlots}
+var resourceFilters = map[string]int{"cpu": dimCPU, "mem": dimMem, "disk": dimDisk, "slots": dimSlots, filterGPUs: dimGPUs}
 
 // nearest returns the host with the smallest shortfall relative to its allocatable resources.
 func (c *cycle) nearest() *Nearest {
@@ -221,7 +222,7 @@ func (c *cycle) nearest() *Nearest {
 			least = sum
 			best = &Nearest{
 				p.hosts[i].ID, host.Resources{
-					MilliCPU: short[dimCPU], MemBytes: short[dimMem], DiskBytes: short[dimDisk], Slots: short[dimSlots],
+					MilliCPU: short[dimCPU], MemBytes: short[dimMem], DiskBytes: short[dimDisk], Slots: short[dimSlots], GPUs: short[dimGPUs],
 				},
 			}
 		}

@@ -109,6 +109,7 @@ var filters = map[string]filter{
 			return "does not offer driver " + c.req.Driver
 		},
 	},
+	filterGPUHost: {direct: true, pass: gpuHosts, why: whyNoGPUHost},
 	"affinity": {
 		pass: func(c *cycle, m uint64) uint64 {
 			if len(c.selected) == 0 {
@@ -155,6 +156,7 @@ var filters = map[string]filter{
 	"mem":        memFilter(),
 	"disk":       resourceFilter(dimDisk, "disk", " bytes"),
 	"slots":      resourceFilter(dimSlots, "slots", ""),
+	filterGPUs:   gpusFilter(),
 	"disk_usage": {pass: disksBelow, why: func(c *cycle, i int) string {
 		return fmt.Sprintf("disks are %.0f%%, %.0f%% and %.0f%% full", c.p.disk[0][i], c.p.disk[1][i], c.p.disk[2][i])
 	}},
@@ -356,7 +358,7 @@ func (c *cycle) available(dim, i int) int64 {
 		n = offerOf(c.p.hosts[i]).Left(c.req.claim())
 	}
 	n -= c.h.amount[dim][i]
-	if c.degraded {
+	if c.degraded && dim != dimGPUs { // A reserve would take a whole card, and the host refuses one that is in use.
 		n -= int64(float64(c.p.allocatable[dim][i]) * c.s.limits.DegradedReserve)
 	}
 	return n

@@ -54,6 +54,7 @@ const (
 	dimMem
 	dimDisk
 	dimSlots
+	dimGPUs
 	dims
 )
 
@@ -61,7 +62,7 @@ const (
 const maxAmount = int64(1) << 60
 
 func amounts(r host.Resources) [dims]int64 {
-	return [dims]int64{r.MilliCPU, r.MemBytes, r.DiskBytes, r.Slots}
+	return [dims]int64{r.MilliCPU, r.MemBytes, r.DiskBytes, r.Slots, r.GPUs}
 }
 
 func clampAmount(n int64) int64 { return min(maxAmount, max(0, n)) }

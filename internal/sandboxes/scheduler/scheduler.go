@@ -35,6 +35,7 @@ type Request struct {
 	Driver       string              // the runtime that the host must offer; empty: any
 	Labels       map[string]string   // select the profile
 	Resources    host.Resources
+	GPUTypes     []string `json:",omitempty"` // the acceptable types of Resources.GPUs; empty: any
 	Affinity     *Affinity
 	Scope        []host.ID // hosts, or zones by name; empty: the whole fleet
 	EgressProxy  bool      // the host must have the egress proxy
@@ -190,7 +191,7 @@ func (s *Scheduler) Best(v *View, l *Ledger, r Request, n int, now time.Time) ([
 }
 
 func (s *Scheduler) decide(d *Decision, v *View, l *Ledger, r *Request, now time.Time) error {
-	if r.Resources.MilliCPU < 0 || r.Resources.MemBytes < 0 || r.Resources.DiskBytes < 0 || r.Resources.Slots < 0 {
+	if size := amounts(r.Resources); slices.Min(size[:]) < 0 {
 		return fault.New(fault.InvalidInput, "place sandbox %s: resources must not be negative", r.Sandbox)
 	}
 	l.bind(v)
@@ -202,7 +203,7 @@ func (s *Scheduler) decide(d *Decision, v *View, l *Ledger, r *Request, now time
 		return err
 	}
 	defer c.end()
-	if c.runRelaxing(d) {
+	if c.runWithoutGPUHosts(d) || c.runRelaxing(d) {
 		return nil
 	}
 	// An eviction costs an upload and a slower wake-up, so paused sandboxes count only if no host has room without.
@@ -220,16 +221,18 @@ func (s *Scheduler) decide(d *Decision, v *View, l *Ledger, r *Request, now time
 // runRelaxing runs the pipeline with ever fewer soft filters, and reports whether that has found a host.
 func (c *cycle) runRelaxing(d *Decision) bool {
 	for skip := range len(c.prof.relax) + 1 {
-		*d = Decision{
-			Considered: c.view.Len(), Profile: c.prof.name, Degraded: c.degraded,
-			DropCounts: d.DropCounts[:0], Relaxed: c.prof.relax[:skip],
-		}
-		c.run(d, c.prof.relax[:skip])
-		if d.Feasible > 0 {
+		if c.runWithout(d, c.prof.relax[:skip]) {
 			return true
 		}
 	}
 	return false
+}
+
+// runWithout replaces d by the result of one pass without the relaxed filters, and reports whether that has found a host.
+func (c *cycle) runWithout(d *Decision, relaxed []string) bool {
+	*d = Decision{Considered: c.view.Len(), Profile: c.prof.name, Degraded: c.degraded, DropCounts: d.DropCounts[:0], Relaxed: relaxed}
+	c.run(d, relaxed)
+	return d.Feasible > 0
 }
 
 // ranked is the lane and score of a feasible host.

@@ -46,6 +46,7 @@ const (
 	tagPause     // The value is a driver that can pause.
 	tagReaders   // The value is a driver that can mount read-only volumes.
 	tagDownloads // The value is a driver whose downloads the host can record and replay.
+	tagGPUs      // The host has cards.
 )
 
 // tag is an indexed attribute of hosts.
@@ -342,6 +343,9 @@ func tagsOf(h *host.Record) []tag {
 			tags = append(tags, tag{kind: tagVolumes, value: d})
 		}
 	}
+	if h.GPU != (host.GPU{}) {
+		tags = append(tags, tag{kind: tagGPUs})
+	}
 	label := func(key, value string) {
 		tags = append(tags, tag{tagLabel, key, value}, tag{kind: tagKey, key: key})
 	}
@@ -372,7 +376,7 @@ func sameTags(a, b *host.Record) bool {
 	return a.InstanceType == b.InstanceType && a.Zone == b.Zone && a.ClusterLabel == b.ClusterLabel && a.Usage.CPUType == b.Usage.CPUType &&
 		a.Allocatable.MemBytes == b.Allocatable.MemBytes && a.Allocatable.MilliCPU == b.Allocatable.MilliCPU &&
 		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Artifacts, b.Artifacts) && slices.Equal(a.Drivers, b.Drivers) &&
-		a.DefaultDriver == b.DefaultDriver && !slices.ContainsFunc(a.OfferedDrivers(), func(d string) bool {
+		a.DefaultDriver == b.DefaultDriver && a.GPU == b.GPU && !slices.ContainsFunc(a.OfferedDrivers(), func(d string) bool {
 		return a.CapabilitiesOf(d) != b.CapabilitiesOf(d)
 	})
 }

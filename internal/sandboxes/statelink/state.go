@@ -50,7 +50,9 @@ func (s *State) addOrder(encoded []byte) error {
 // Needs returns what a host must have to restore s.
 func (s State) Needs() host.Needs {
 	areas := slices.ContainsFunc(s.GetFiles(), func(f *hostpb.StateFile) bool { return len(f.GetArea()) > 0 })
-	return host.Needs{Arch: s.GetArch(), Runtime: s.GetRuntime(), CPUFeatures: s.GetCpuFeatures(), Guest: s.GetWithGuest(), Areas: areas}
+	return host.Needs{
+		Arch: s.GetArch(), Runtime: s.GetRuntime(), CPUFeatures: s.GetCpuFeatures(), Guest: s.GetWithGuest(), Areas: areas, GPU: s.GetGpu(),
+	}
 }
 
 // CheckPack returns an error unless p names chunks of s, and no more than a pack holds.
@@ -94,7 +96,7 @@ func (s State) check() error {
 	if refs != len(s.Index) || len(s.GetFiles()) > maxFiles {
 		return errProtocol("the files do not match the index")
 	}
-	return (&host.Restore{Arch: s.GetArch(), Runtimes: []string{s.GetRuntime()}, CPUFeatures: s.GetCpuFeatures()}).Check()
+	return (&host.Restore{Arch: s.GetArch(), Runtimes: []string{s.GetRuntime()}, CPUFeatures: s.GetCpuFeatures(), GPU: s.GetGpu()}).Check()
 }
 
 // Offer sends s and then what the receiver asks for, until that is done.

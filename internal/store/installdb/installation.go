@@ -38,6 +38,16 @@ func (i Installation) Current() bool {
 	return i.Format >= Latest && i.FinalizedStep >= store.LatestStep()
 }
 
+// RequireCurrent returns fault.UpgradeNotFinalized for a feature that the previous release does not know, until the
+// upgrade is finalized.
+func RequireCurrent(ctx context.Context, tx *store.Tx, feature string) error {
+	i, err := Get(ctx, tx)
+	if err == nil && !i.Current() {
+		return fault.New(fault.UpgradeNotFinalized, "the previous release may still run, and it does not know %s", feature)
+	}
+	return err
+}
+
 // Get returns the installation. A time that was never set is the start of 1970. Callers must not keep the
 // result, because a restore can replace it under a running process.
 func Get(ctx context.Context, tx *store.Tx) (Installation, error) {

@@ -39,9 +39,9 @@ type HostLoad struct {
 // woken one had its disk before.
 func LoadSince(ctx context.Context, tx *store.Tx, since time.Time) ([]HostLoad, error) {
 	return store.Collect(ctx, tx, func(r store.Scanner) (l HostLoad, err error) {
-		err = r.Scan(&l.Host, &l.Slots, &l.MilliCPU, &l.MemBytes, &l.DiskBytes)
+		err = r.Scan(&l.Host, &l.Slots, &l.MilliCPU, &l.MemBytes, &l.GPUs, &l.DiskBytes)
 		return l, err
-	}, `SELECT host_id, COUNT(*), SUM(milli_cpu), SUM(mem_bytes), SUM(CASE WHEN created_us > ? THEN disk_bytes ELSE 0 END)
+	}, `SELECT host_id, COUNT(*), SUM(milli_cpu), SUM(mem_bytes), SUM(gpus), SUM(CASE WHEN created_us > ? THEN disk_bytes ELSE 0 END)
 		FROM sandbox`+tx.ByIndex("sandbox_changed")+`
 		WHERE state IN (?, ?, ?) AND changed_us > ? AND (created_us > ? OR running_since_us > ?
 		AND `+tx.HasField("request", "idle_pause_ms")+`) GROUP BY host_id`,

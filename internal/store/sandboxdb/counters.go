@@ -27,7 +27,7 @@ const (
 // source defines counters by the rows of a table.
 type source struct{ table, where, name, sums string }
 
-// unlessPaused begins the SQL sum of a column over the sandboxes whose CPU and memory count.
+// unlessPaused begins the SQL sum of a column over the sandboxes whose CPU, memory and cards count.
 const unlessPaused = `SUM(CASE WHEN ` + chargesOnlySpace + ` OR ended_paused = 1 THEN 0 ELSE `
 
 var (
@@ -35,13 +35,13 @@ var (
 		"sandbox", "state IN " + liveStates,
 		`CONCAT(state, CASE WHEN ` + isIdle + ` THEN '` + idleSuffix +
 			`' WHEN unconfirmed = 1 THEN '` + unconfirmedSuffix + `' ELSE '' END)`,
-		unlessPaused + `milli_cpu END), ` + unlessPaused + `mem_bytes END), SUM(disk_bytes)`,
+		unlessPaused + `milli_cpu END), ` + unlessPaused + `mem_bytes END), SUM(disk_bytes), ` + unlessPaused + `gpus END)`,
 	}
-	endedSandboxes = source{"sandbox", "state = 'terminated'", "state", "0, 0, 0"}
-	snapshots      = source{"snapshot", "state IN ('creating', 'ready')", "'" + counterSnapshots + "'", "0, 0, SUM(size_bytes)"}
+	endedSandboxes = source{"sandbox", "state = 'terminated'", "state", "0, 0, 0, 0"}
+	snapshots      = source{"snapshot", "state IN ('creating', 'ready')", "'" + counterSnapshots + "'", "0, 0, SUM(size_bytes), 0"}
 	// after afterDiscarded
-	volumes = source{"volume", "name > x'2f' AND state <> 'deleting'", "'" + counterVolumes + "'", "0, 0, SUM(size_bytes)"}
-	copies  = source{"durable_copy", "1 = 1", "'" + CounterCopies + "'", "0, 0, SUM(size_bytes - shared_bytes)"}
+	volumes = source{"volume", "name > x'2f' AND state <> 'deleting'", "'" + counterVolumes + "'", "0, 0, SUM(size_bytes), 0"}
+	copies  = source{"durable_copy", "1 = 1", "'" + CounterCopies + "'", "0, 0, SUM(size_bytes - shared_bytes), 0"}
 )
 
 // sum returns what the rows that match w add to the counters.
@@ -118,6 +118,7 @@ func count(tx *store.Tx, s sandbox.Sandbox, n int64) {
 		if onlySpace := s.State == sandbox.Paused && (s.Stored.Idle || !s.Stored.Moving); !onlySpace && !s.Stored.EndedPaused {
 			a.MilliCPU = s.Resources.MilliCPU
 			a.MemBytes = s.Resources.MemBytes
+			a.GPUs = s.Resources.GPUs
 		}
 	}
 	tx.Count(store.Counter{Tenant: s.Tenant, Name: name}, a, n)

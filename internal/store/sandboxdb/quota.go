@@ -41,6 +41,7 @@ type QuotaUsage struct {
 	MilliCPU  int64 // excluding paused sandboxes, unless a drain will resume them
 	MemBytes  int64 // excluding paused sandboxes, unless a drain will resume them
 	DiskBytes int64 // of sandboxes, snapshots and volumes
+	GPUs      int64 // excluding paused sandboxes, unless a drain will resume them
 }
 
 // stateList returns the SQL list of the states for which keep is true.
@@ -68,7 +69,9 @@ func QuotaUsageOf(ctx context.Context, tx *store.Tx, tenant string) (h QuotaUsag
 		case c.Name == counterSnapshots, c.Name == counterVolumes:
 			h.DiskBytes += a.DiskBytes
 		case isLive(state) && suffix != unconfirmedSuffix:
-			h = QuotaUsage{h.Sandboxes + a.Objects, h.MilliCPU + a.MilliCPU, h.MemBytes + a.MemBytes, h.DiskBytes + a.DiskBytes}
+			h = QuotaUsage{
+				h.Sandboxes + a.Objects, h.MilliCPU + a.MilliCPU, h.MemBytes + a.MemBytes, h.DiskBytes + a.DiskBytes, h.GPUs + a.GPUs,
+			}
 		}
 	}
 	return h, err
@@ -86,10 +89,11 @@ func CountCreatedAfter(ctx context.Context, tx *store.Tx, tenant string, after t
 	return n, err
 }
 
-// StartedSince sums the CPU and memory of the sandboxes that a tenant has started or woken after the given time.
+// StartedSince sums the CPU, memory and cards of the sandboxes that a tenant has started or woken after the given time.
 func StartedSince(ctx context.Context, tx *store.Tx, tenant string, since time.Time) (h QuotaUsage, err error) {
-	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(milli_cpu), 0), COALESCE(SUM(mem_bytes), 0) FROM sandbox`+tx.ByIndex("sandbox_changed")+`
+	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(milli_cpu), 0), COALESCE(SUM(mem_bytes), 0), COALESCE(SUM(gpus), 0)
+		FROM sandbox`+tx.ByIndex("sandbox_changed")+`
 		WHERE tenant = ? AND (state = 'resuming' OR state IN ('running', 'pausing') AND changed_us > ? AND running_since_us > ?)`,
-		[]any{[]byte(tenant), since.UnixMicro(), since.UnixMicro()}, &h.MilliCPU, &h.MemBytes)
+		[]any{[]byte(tenant), since.UnixMicro(), since.UnixMicro()}, &h.MilliCPU, &h.MemBytes, &h.GPUs)
 	return h, err
 }

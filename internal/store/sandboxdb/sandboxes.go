@@ -26,7 +26,7 @@ import (
 const sandboxColumns = `id, template_id, host_id, state, version, milli_cpu, mem_bytes, disk_bytes, ip, metadata, request,
 	reason, expires_us, created_us, changed_us, generation, timeout_us, on_timeout, auto_resume, driver, snapshot_id,
 	with_memory, kept_bytes, network, revision, access_token, traffic_token, wish, tenant, running_since_us, ended_paused,
-	unconfirmed, given_name`
+	unconfirmed, given_name, gpus`
 
 // maxIDs bounds the IDs in one statement.
 const maxIDs = 512
@@ -68,14 +68,14 @@ func insertSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbo
 		return s, err
 	}
 	return s, tx.InsertRow(ctx, fault.New(fault.AlreadyExists, "sandbox %s", s.ID),
-		`INSERT INTO sandbox (`+sandboxColumns+`) VALUES (`+store.Placeholders(33)+`)`,
+		`INSERT INTO sandbox (`+sandboxColumns+`) VALUES (`+store.Placeholders(34)+`)`,
 		string(s.ID), string(s.TemplateID), []byte(s.HostID), string(s.State), s.Version, s.Resources.MilliCPU,
 		s.Resources.MemBytes, s.Resources.DiskBytes, []byte(s.IP), metadata, s.Request, []byte(s.Reason),
 		micros(s.ExpiresAt), s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro(),
 		int64(s.Lifecycle.Generation), s.Lifecycle.Timeout.Microseconds(), string(s.Lifecycle.OnTimeout),
 		s.Lifecycle.AutoResume, s.Lifecycle.Driver, string(s.Lifecycle.Snapshot), s.Lifecycle.WithMemory, s.Lifecycle.SavedBytes,
 		s.Lifecycle.Network, s.Lifecycle.Revision, []byte(s.Lifecycle.AccessToken),
-		[]byte(s.Lifecycle.TrafficToken), pending, []byte(s.Tenant), 0, 0, 0, s.Name)
+		[]byte(s.Lifecycle.TrafficToken), pending, []byte(s.Tenant), 0, 0, 0, s.Name, s.Resources.GPUs)
 }
 
 // marshalPending encodes the pending transition of s. The result is empty if there is none.
@@ -102,7 +102,7 @@ func scanSandbox(r store.Scanner) (s sandbox.Sandbox, err error) {
 		&s.Resources.DiskBytes, &s.IP, &metadata, &request, &s.Reason, &expires, &created, &changedAt,
 		&l.Generation, &timeout, &l.OnTimeout, &l.AutoResume, &l.Driver, &l.Snapshot, &l.WithMemory,
 		&l.SavedBytes, &l.Network, &l.Revision, &l.AccessToken, &l.TrafficToken, &pending, &s.Tenant, &running,
-		&s.Stored.EndedPaused, &s.Stored.Unconfirmed, &s.Name)
+		&s.Stored.EndedPaused, &s.Stored.Unconfirmed, &s.Name, &s.Resources.GPUs)
 	if err != nil {
 		return s, err
 	}

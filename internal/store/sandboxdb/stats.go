@@ -34,7 +34,7 @@ func TotalsByState(ctx context.Context, tx *store.Tx) (totals []StateTotal, _ er
 	for c, a := range counts {
 		if state, suffix := parseCounter(c.Name); isLive(state) {
 			totals = append(totals, StateTotal{
-				suffix == unconfirmedSuffix, state, QuotaUsage{a.Objects, a.MilliCPU, a.MemBytes, a.DiskBytes},
+				suffix == unconfirmedSuffix, state, QuotaUsage{a.Objects, a.MilliCPU, a.MemBytes, a.DiskBytes, a.GPUs},
 			})
 		}
 	}

@@ -49,6 +49,9 @@ func oldRowsKeepTheirMeaning(t *testing.T, fresh Fresh) {
 				return err
 			}
 		}
+		return nil
+	})
+	update(t, s, func(ctx context.Context, tx *store.Tx) error {
 		_, err := tx.Exec(ctx, `DELETE FROM goose_db_version WHERE version_id >= 48`)
 		return errors.Join(err, DropColumnsAfter(ctx, s, tx, 47))
 	})

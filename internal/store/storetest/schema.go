@@ -83,6 +83,8 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{43, `ALTER TABLE durable_copy DROP COLUMN bases`},
 		{43, `ALTER TABLE durable_copy DROP COLUMN recount`},
 		{45, `ALTER TABLE artifact_store DROP COLUMN sketch`},
+		{49, `ALTER TABLE sandbox DROP COLUMN gpus`},
+		{49, `ALTER TABLE counter DROP COLUMN gpus`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {
@@ -99,9 +101,10 @@ func migrationsCanRunTwice(t *testing.T, fresh Fresh) {
 	dsn := fresh(t)
 	s := open(t, dsn)
 	update(t, s, func(ctx context.Context, tx *store.Tx) error {
-		if _, err := sandboxes.add(ctx, tx, 1); err != nil {
-			return err
-		}
+		_, err := sandboxes.add(ctx, tx, 1)
+		return err
+	})
+	update(t, s, func(ctx context.Context, tx *store.Tx) error {
 		if err := DropColumnsAfter(ctx, s, tx, 0); err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ def test_a_simple_service_needs_no_docker() -> None:
         "profiles: [debug]",
         "environment: {A: '${A:?needed}'}",
         "mem_limit: much",
-        "deploy: {resources: {reservations: {devices: [{capabilities: [gpu]}]}}}",
+        "deploy: {resources: {reservations: {memory: 1g}}}",
     ],
 )
 def test_other_services_are_left_to_compose(service: str) -> None:

@@ -6,7 +6,7 @@ import { apiFetch, connected, proofKey, rejections } from './http';
 import { queryClient } from './query';
 import { takeSsoResponse, type SsoLogin } from './sso';
 
-type Grant = 'sandboxes' | 'hosts' | 'drivers' | 'host_mounts' | 'capabilities' | 'run_templates' | 'private_networks';
+type Grant = 'sandboxes' | 'hosts' | 'drivers' | 'host_mounts' | 'capabilities' | 'run_templates' | 'private_networks' | 'gpus';
 
 export interface Session {
   key_id: string;

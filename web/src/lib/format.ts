@@ -13,6 +13,9 @@ export function formatBytes(bytes: number): string {
 /** 1500 is "1.5 vCPU". */
 export const formatCpu = (milliCpu: number) => `${precise.format(milliCpu / 1000)} vCPU`;
 
+/** What follows the other sizes of a sandbox: 2 is " · 2 GPUs", and 0 is empty. */
+export const andGpus = (count = 0, separator = ' · ') => (count > 0 ? separator + plural(count, 'GPU', 'GPUs') : '');
+
 /** 90000 is "1m 30s". */
 export function formatDuration(ms: number): string {
   if (ms < 999.5) return `${Math.round(ms)} ms`;

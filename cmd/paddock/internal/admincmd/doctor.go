@@ -131,6 +131,7 @@ func runChecks(ctx context.Context, a *cli.App) []finding {
 	}
 	list = append(list, checkKernel(ctx, l.Config)...)
 	list = append(list, checkPrograms(ctx, l.Config)...)
+	list = append(list, checkGPUs(ctx, l.Cubelet)...)
 	list = append(list, recommendDriver(l.Cubelet, offersKVM()))
 	list = append(list, checkAddresses(ctx, l.Config)...)
 	if datadir.Holder(l.DataDir, "master") != 0 {

@@ -4,6 +4,7 @@ package hostcmd
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -53,6 +54,10 @@ usage, quota and labels.`,
 
 func printHosts(a *cli.App, w io.Writer, all []client.Host) {
 	head := "NODE_ID\tIP\tTYPE\tHEALTH\tCPU\tMEMORY_MIB\tDISK_MIB\tSANDBOXES\tCREATING\tTEMPLATES"
+	withGPUs := slices.ContainsFunc(all, func(h client.Host) bool { return h.GPUModel != "" })
+	if withGPUs {
+		head += "\tGPUS"
+	}
 	if a.Wide {
 		head += "\tZONE\tLOAD\tDISK\tQUOTA\tLABELS"
 	}
@@ -60,11 +65,22 @@ func printHosts(a *cli.App, w io.Writer, all []client.Host) {
 	for _, h := range all {
 		cli.Printf(w, "%s\t%s\t%s\t%s\t%d/%dm\t%d/%d\t%d/%d\t%d/%d\t%s\t%d", h.NodeID, h.HostIP, h.InstanceType, h.Health, h.Allocated.MilliCPU, h.Allocatable.MilliCPU,
 			h.Allocated.MemBytes>>20, h.Allocatable.MemBytes>>20, h.Allocated.DiskBytes>>20, h.Allocatable.DiskBytes>>20, h.Sandboxes, h.Allocatable.Slots, formatCreating(h.Usage), len(h.Artifacts))
+		if withGPUs {
+			cli.Printf(w, "\t%s", cli.OrDash(formatGPUs(&h)))
+		}
 		if a.Wide {
 			cli.Printf(w, "\t%s\t%.1f\t%.0f%%\t%s\t%s", h.Zone, h.Usage.CPULoad, h.Usage.StorageDisk, formatQuotaRevision(h.Quota), cli.FormatLabels(h.Labels))
 		}
 		cli.Printf(w, "\t%s\n", cli.OneLine(h.Reason))
 	}
+}
+
+// formatGPUs returns the cards in use, all cards and their model, or "" for a host without any.
+func formatGPUs(h *client.Host) string {
+	if h.GPUModel == "" {
+		return ""
+	}
+	return fmt.Sprintf("%d/%d %s", h.Allocated.GPUs, h.Allocatable.GPUs, h.GPUModel)
 }
 
 // formatCreating returns the number of creates in progress, and their limit if there is one.
@@ -123,6 +139,8 @@ func printHost(w io.Writer, h *client.Host) {
 	}{{"capacity", h.Capacity}, {"allocatable", h.Allocatable}, {"allocated", h.Allocated}} {
 		line(f.name, "%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes", f.value.MilliCPU, f.value.MemBytes>>20, f.value.DiskBytes>>20, f.value.Slots)
 	}
+	cli.Field(w, "gpus", formatGPUs(h))
+	cli.Field(w, "gpu_driver", h.GPUDriver)
 	if h.WakeRoomBytes > 0 {
 		line("wake_room", "%d MiB disk", h.WakeRoomBytes>>20)
 	}

@@ -115,6 +115,7 @@ func (in *installation) renderUnits(program, dataDir string) {
 		}
 		if command == allInOne || command == "cubelet" {
 			dependencies += "Requires=" + sandboxesUnit + "\nAfter=" + sandboxesUnit + "\n"
+			dependencies += "After=nvidia-cdi-refresh.service\n" // It writes the specification of the GPUs at each boot.
 			environment = "Environment=PADDOCK_CGROUP_PARENT=" + sandboxesCgroup + "\n"
 			in.units[sandboxesUnit] = fmt.Appendf(nil, sandboxesTemplate, mounts, program)
 		}

@@ -192,6 +192,7 @@ func runAttached(outer context.Context, a *cli.App, api *client.Client, r client
 	exit, err := api.ExecWithStreams(ctx, r, client.ExecStreams{
 		Stdin: stdin, Stdout: &outputWriter{s: s, w: a.Stdout}, Stderr: &outputWriter{s: s, w: a.Stderr},
 		Started:      func(pid uint32) { notice.end(true); s.pid.Store(pid) },
+		AwaitingGPU:  sync.OnceFunc(func() { notice.announce("Waiting for a GPU; this does not count toward the timeout.") }),
 		Reconnecting: notice.begin, Attached: func(client.ExecPosition) { notice.end(true) },
 	})
 	notice.end(false)

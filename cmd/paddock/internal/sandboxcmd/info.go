@@ -18,6 +18,9 @@ import (
 
 func printSandbox(w io.Writer, s client.Sandbox) {
 	cli.Printf(w, "sandbox_id:\t%s\nstatus:\t%s\ntemplate_id:\t%s\nhost:\t%s\nip:\t%s\ncpu:\t%dm\nmemory:\t%d MiB\ndisk:\t%d MiB\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.MilliCPU, s.MemBytes>>20, s.DiskBytes>>20)
+	if s.GPUs > 0 {
+		cli.Printf(w, "gpus:\t%d\n", s.GPUs)
+	}
 	cli.Field(w, "name", s.Name)
 	cli.Field(w, "tenant", s.Tenant)
 	if s.ShmBytes > 0 {

@@ -17,9 +17,10 @@ type reconnectNotice struct {
 	stderr io.Writer
 	raw    bool // the terminal needs carriage returns
 
-	mu    sync.Mutex
-	timer *time.Timer // nil while connected
-	shown bool
+	mu        sync.Mutex
+	timer     *time.Timer // nil while connected
+	shown     bool
+	announced bool // see announce
 }
 
 func (n *reconnectNotice) begin(cause error) {
@@ -46,7 +47,15 @@ func (n *reconnectNotice) end(connected bool) {
 	if n.shown && connected {
 		n.print("Reconnected.")
 	}
-	n.timer, n.shown = nil, false
+	n.timer, n.shown, n.announced = nil, false, false
+}
+
+// announce shows a wait before the command's start, which Ctrl-C can end like a reconnect.
+func (n *reconnectNotice) announce(line string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.announced = true
+	n.print(line)
 }
 
 func (n *reconnectNotice) print(line string) {
@@ -71,7 +80,7 @@ func (w keyWatcher) Write(keys []byte) (int, error) {
 	const ctrlC = 3
 	w.notice.mu.Lock()
 	defer w.notice.mu.Unlock()
-	if w.notice.shown && bytes.IndexByte(keys, ctrlC) >= 0 {
+	if (w.notice.shown || w.notice.announced) && bytes.IndexByte(keys, ctrlC) >= 0 {
 		w.giveUp()
 	}
 	return len(keys), nil

@@ -19,6 +19,7 @@ type specFlags struct {
 	env          cli.EnvFlags
 	network      cli.NetworkFlags
 	downloads    cli.DownloadFlags
+	gpu          cli.GPUFlags
 	privileges   privilegeFlags
 	source       sourceFlags
 	wait         time.Duration
@@ -45,6 +46,7 @@ func (s *specFlags) addTo(a *cli.App, c *cobra.Command, r *client.SandboxCreateR
 	s.network.AddTo(c)
 	s.network.AddInjectTo(c)
 	s.downloads.AddTo(c)
+	s.gpu.AddTo(f, "the template's, else 0")
 	s.privileges.addTo(c)
 	s.source.addTo(c, r)
 }
@@ -98,6 +100,9 @@ func (s *specFlags) apply(a *cli.App, c *cobra.Command, args []string) (err erro
 		return fault.New(fault.InvalidInput, "--wait %s: must be 0 to 24h", s.wait)
 	} else if s.wait > 0 {
 		r.Wait = a.Seconds(s.wait)
+	}
+	if s.res.GPU, err = s.gpu.Spec(); err != nil {
+		return err
 	}
 	a.WarnUnitlessShm(s.res.Shm)
 	if *s.res != (client.ResourceSpec{}) {

@@ -56,6 +56,9 @@ func printTemplate(w io.Writer, t client.Template) {
 func printSizes(w io.Writer, r *client.TemplateResources) {
 	if r != nil {
 		cli.Printf(w, "cpu:\t%s\nmemory:\t%s\nwritable_layer:\t%s\nshm:\t%s\n", sandbox.FormatCPU(r.MilliCPU), sandbox.FormatBytes(r.MemBytes), sandbox.FormatBytes(r.DiskBytes), sandbox.FormatBytes(r.ShmBytes))
+		if r.GPU != nil {
+			cli.Field(w, "gpus", cli.FormatGPU(*r.GPU))
+		}
 		if r.MaxMilliCPU > 0 {
 			cli.Field(w, "max_cpu", sandbox.FormatCPU(r.MaxMilliCPU))
 		}

@@ -20,6 +20,7 @@ type templateFlags struct {
 	maximum                         client.ResourceLimit
 	passwordIn, withCA              bool
 	network                         cli.NetworkFlags
+	gpu                             cli.GPUFlags
 	probe                           func() (*client.Probe, error)
 }
 
@@ -42,6 +43,7 @@ func (t *templateFlags) addTo(c *cobra.Command) {
 	f.StringVar(&t.maximum.CPU, "max-cpu", "", "most CPU that a create or resize may choose; --cpu is then only the default")
 	f.StringVar(&t.maximum.Mem, "max-memory", "", "most memory that a create or resize may choose; --memory is then only the default")
 	f.StringVar(&t.res.Shm, "shm-size", "", "size of /dev/shm in each sandbox, such as 256Mi or 1g; its files count toward the memory limit (default 64Mi)")
+	t.gpu.AddTo(f, "0")
 	f.StringVar(&r.RegistryUsername, "registry-username", "", "registry user name")
 	f.StringVar(&r.RegistryPassword, "registry-password", "", "registry password; other users of this machine can see it, so prefer --registry-password-stdin")
 	f.BoolVar(&t.passwordIn, "registry-password-stdin", false, "read the registry password from standard input")
@@ -69,6 +71,9 @@ func (t *templateFlags) apply(a *cli.App, c *cobra.Command) error {
 			return fault.New(fault.InvalidInput, "--env %q: %v", kv, err)
 		}
 		o.Envs = append(o.Envs, client.KeyValue{Key: k, Value: v})
+	}
+	if t.res.GPU, err = t.gpu.Spec(); err != nil {
+		return err
 	}
 	a.WarnUnitlessShm(t.res.Shm)
 	if t.res != (client.ResourceSpec{}) {

@@ -29,6 +29,7 @@ var limits = []limit{
 	{"max-disk", "disk_bytes", "total disk, such as 200Gi", parseSize, sandbox.FormatBytes},
 	{"max-creates-per-second", "creates_per_second", "sandboxes created per second", parseCount, formatCount},
 	{"max-storage", "storage_bytes", "total size of templates, uploads, Revisions and durable copies, such as 50Gi", parseSize, sandbox.FormatBytes},
+	{"max-gpus", "gpus", "number of GPUs", parseCount, formatCount},
 }
 
 func (l limit) show(q client.TenantQuota) string {

@@ -56,7 +56,7 @@ func listCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock tenant list",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := api.ListTenants(c.Context())
-			return a.ShowResult(list, err, cli.Table("NAME\tGRANTS\tMAX_SANDBOXES\tMAX_CPU\tMAX_MEMORY\tMAX_DISK\tMAX_CREATES_PER_SECOND\tMAX_STORAGE", list, func(w io.Writer, t client.Tenant) {
+			return a.ShowResult(list, err, cli.Table("NAME\tGRANTS\tMAX_SANDBOXES\tMAX_CPU\tMAX_MEMORY\tMAX_DISK\tMAX_CREATES_PER_SECOND\tMAX_STORAGE\tMAX_GPUS", list, func(w io.Writer, t client.Tenant) {
 				cli.Printf(w, "%s\t%s", displayName(t), formatGrants(t.Grants))
 				for _, l := range limits {
 					cli.Printf(w, "\t%s", l.show(t.Quota))

@@ -43,6 +43,9 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	if res.GetMilliCpu() <= 0 || res.GetMemBytes() < cubelet.MinMemBytes || r.GetWritableBytes() < cubelet.MinWritableBytes || res.GetDiskBytes() < 0 {
 		return nil, serve.GRPCError(fault.New(fault.InvalidInput, "sandbox %s: CPU must be positive, memory at least %d MiB, and the writable layer at least %d MiB", r.GetSandboxId(), cubelet.MinMemBytes>>20, cubelet.MinWritableBytes>>20))
 	}
+	if err := host.CheckGPUs(res.GetGpus(), nil); err != nil {
+		return nil, serve.GRPCError(err)
+	}
 	policy, err := netpolicy.FromProto(r.GetEgress())
 	if err != nil {
 		return nil, serve.GRPCError(err)
@@ -94,7 +97,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 		Spec: journal.Spec{
 			ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Snapshot: r.GetSnapshotId(), Record: r.GetRecord(),
 			Driver: driver, Privileges: privileges, HostMounts: mounts, Volumes: volumes, ReadOnlyVolumes: readOnly, Downloads: downloads, Resolver: resolver, Secrets: secrets,
-			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
+			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1, GPUs: res.GetGpus()},
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(), IdlePause: time.Duration(r.GetIdlePauseMs()) * time.Millisecond,
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,
 			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(), Tenant: r.GetTenant(), Terms: terms, PreloadKey: preloadKey, HostGuest: r.GetHostGuest(),

@@ -100,6 +100,10 @@ type Status struct {
 	// Guest is the SHA-256 of the guest that the host has put into the sandbox's root, if any.
 	Guest string `json:"guest_sha256,omitempty"`
 
+	// Cards are the UUIDs of the GPUs of its latest generation on this host, and GPU is their model and driver.
+	Cards []string `json:"cards,omitempty"`
+	GPU   string   `json:"gpu,omitempty"`
+
 	// Kernel is journaled once the sandbox is ready, which confirms its create.
 	Kernel runtime.Process          `json:"kernel,omitzero"`
 	Steps  map[string]time.Duration `json:"steps_ns,omitempty"`
@@ -150,6 +154,7 @@ func (e Entry) GenerationID() string { return fmt.Sprintf("%s.%d", e.ID, e.Gener
 func (e Entry) Portable() Entry {
 	e.Box, e.Network, e.Released, e.Kernel, e.Steps = "", network.Network{}, true, runtime.Process{}, nil
 	e.Phase, e.Failed, e.Installed, e.HostGuest, e.Guest, e.Runtime = Paused, nil, "", false, "", ""
+	e.Cards, e.GPU = nil, ""
 	return e
 }
 

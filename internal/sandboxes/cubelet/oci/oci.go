@@ -213,6 +213,7 @@ func spec(s runtime.Sandbox, root string) (*specs.Spec, error) {
 			ReadonlyPaths: readonly,
 		},
 	}
+	addDevices(p.Linux, s.GPU.Devices)
 	profile, err := seccomp.GetDefaultProfile(p)
 	if err != nil {
 		return nil, fmt.Errorf("seccomp profile: %w", err)

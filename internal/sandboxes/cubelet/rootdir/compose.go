@@ -18,21 +18,21 @@ import (
 )
 
 // Compose replaces box.RootFS with a read-only overlay if the template lacks something that a
-// runtime cannot add: mount points, the generated files of a read-only root, or the files of the directory guest,
-// which may be "". Unmount removes the overlay.
-func (r Mounts) Compose(box *runtime.Sandbox, guest string) error {
-	if len(box.Mounts) == 0 && !box.Privileges.ReadOnlyRoot && guest == "" {
+// runtime cannot add: mount points, the generated files of a read-only root, or the files of the directories guest and
+// gpuDriver, each of which may be "". Unmount removes the overlay.
+func (r Mounts) Compose(box *runtime.Sandbox, guest, gpuDriver string) error {
+	if len(box.Mounts) == 0 && !box.Privileges.ReadOnlyRoot && guest == "" && gpuDriver == "" {
 		return nil
 	}
 	top := filepath.Join(box.Dir, "top")
 	if err := errors.Join(os.RemoveAll(top), os.MkdirAll(top, 0o755)); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "root of sandbox %s", box.ID)
 	}
-	if err := fillTop(box, top); err != nil {
+	if err := fillTop(box, top, gpuDriver); err != nil {
 		return err
 	}
 	at := filepath.Join(r.path(box.ID), "root")
-	if err := errors.Join(os.MkdirAll(at, 0o700), mountOverlay(at, top, guest, box.RootFS)); err != nil {
+	if err := errors.Join(os.MkdirAll(at, 0o700), mountOverlay(at, top, guest, gpuDriver, box.RootFS)); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "root of sandbox %s", box.ID)
 	}
 	box.RootFS = at
@@ -40,7 +40,7 @@ func (r Mounts) Compose(box *runtime.Sandbox, guest string) error {
 }
 
 // fillTop populates top, the overlay's layer above the template.
-func fillTop(box *runtime.Sandbox, top string) error {
+func fillTop(box *runtime.Sandbox, top, gpuDriver string) error {
 	base, err := os.OpenRoot(box.RootFS)
 	if err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "root of sandbox %s", box.ID)
@@ -52,6 +52,11 @@ func fillTop(box *runtime.Sandbox, top string) error {
 	for _, m := range box.Mounts {
 		if err := mkdirAll(base, top, strings.TrimPrefix(m.Target, "/")); err != nil {
 			return fault.Wrap(fault.InvalidInput, err, "mount at %s", m.Target)
+		}
+	}
+	if gpuDriver != "" {
+		if err := addGPU(base, top, gpuDriver, box.GPU.Devices); err != nil {
+			return fault.Wrap(fault.InvalidInput, err, "adding NVIDIA's driver to the template")
 		}
 	}
 	if !box.Privileges.ReadOnlyRoot {

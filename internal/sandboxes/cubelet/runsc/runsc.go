@@ -93,6 +93,9 @@ func (d *Driver) Flags(s runtime.Sandbox) []string {
 	if slices.Contains(s.Privileges.Capabilities, capNetRaw) {
 		flags = append(flags, "--net-raw") // otherwise runsc drops the capability
 	}
+	if s.GPU.Driver != "" {
+		flags = append(flags, "--nvproxy-driver-version="+s.GPU.Driver)
+	}
 	return flags
 }
 
@@ -173,7 +176,7 @@ const capSysAdmin, capNetRaw = "CAP_SYS_ADMIN", "CAP_NET_RAW"
 // openFiles is the limit of each process unless a sandbox has its own.
 const openFiles = 1 << 20
 
-// spec is the OCI bundle. Nothing of the host is visible but the template.
+// spec is the OCI bundle. Nothing of the host is visible but the template and what s was granted.
 func (d *Driver) spec(s runtime.Sandbox) *specs.Spec {
 	files := cmp.Or(s.OpenFiles, openFiles)
 	caps := capabilities(s.Privileges.Capabilities)
@@ -200,7 +203,7 @@ func (d *Driver) spec(s runtime.Sandbox) *specs.Spec {
 			Rlimits: []specs.POSIXRlimit{{Type: "RLIMIT_NOFILE", Hard: files, Soft: files}},
 		},
 		Mounts: append(mounts(s), d.cgroupMounts(s)...),
-		Linux: &specs.Linux{Namespaces: []specs.LinuxNamespace{
+		Linux: &specs.Linux{Devices: gpuDevices(s), Namespaces: []specs.LinuxNamespace{
 			{Type: specs.PIDNamespace},
 			{Type: specs.IPCNamespace},
 			{Type: specs.UTSNamespace},

@@ -34,6 +34,7 @@ type Driver interface {
 	fileSaver
 	memorySaver
 	limiter
+	gpuUser
 }
 
 // fileSaver is the part of a Driver that needs Capabilities.SavesFiles.

@@ -46,6 +46,7 @@ type Sandbox struct {
 	Unnamed bool
 
 	Mounts []Mount // host directories that the operator allows
+	GPU    GPU
 
 	// Image is the ext4 file behind RootFS, shared like it, for a driver that builds a
 	// virtual machine.

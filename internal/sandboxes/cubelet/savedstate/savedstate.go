@@ -63,6 +63,8 @@ type State struct {
 	Runtime string `json:"runtime_version,omitempty"`
 	// Guest is the SHA-256 of GuestFile, which the memory needs in place of the template's guest; empty if there is none.
 	Guest string `json:"guest_sha256,omitempty"`
+	// GPU is the model and the driver of the cards that the memory was saved with; empty if there were none.
+	GPU string `json:"gpu,omitempty"`
 	// RolledBack says that a rollback has put the state there. It is not stored.
 	RolledBack bool `json:"-"`
 }

@@ -28,7 +28,7 @@ func (b Boxes) Path(box string, generation int64) string {
 
 // Source locates the saved state that the journal entry of a box names.
 func (b Boxes) Source(box string, saved *savedstate.State) *Source {
-	return &Source{Path: filepath.Join(b.Journal.Path(box), saved.Dir), Memory: saved.WithMemory, Token: saved.Token, Guest: saved.Guest, Paused: true, RolledBack: saved.RolledBack}
+	return &Source{Path: filepath.Join(b.Journal.Path(box), saved.Dir), Memory: saved.WithMemory, Token: saved.Token, Guest: saved.Guest, GPU: saved.GPU, Paused: true, RolledBack: saved.RolledBack}
 }
 
 // Install links the files of a snapshot into a box, as the saved state of a generation. It takes

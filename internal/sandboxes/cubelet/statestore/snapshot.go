@@ -62,7 +62,7 @@ func (s *Snapshot) Path() string { return s.path }
 
 // Source locates the state of s.
 func (s *Snapshot) Source() *Source {
-	return &Source{Path: s.path, Memory: s.WithMemory, Token: s.Token, Guest: s.Guest, Runtime: s.Runtime, NoLayer: s.NoLayer}
+	return &Source{Path: s.path, Memory: s.WithMemory, Token: s.Token, Guest: s.Guest, GPU: s.GPU, Runtime: s.Runtime, NoLayer: s.NoLayer}
 }
 
 // Spec returns the ID of s with what it needs of a host.
@@ -104,7 +104,7 @@ func (s *Snapshot) Link(from string, saved savedstate.State) (savedstate.State, 
 		if err := savedstate.Link(from, draft); err != nil || s.WithMemory {
 			return saved, err
 		}
-		saved.Runtime, saved.Guest = "", ""
+		saved.Runtime, saved.Guest, saved.GPU = "", "", ""
 		return saved, os.RemoveAll(filepath.Join(draft, savedstate.MemoryDir))
 	})
 }
@@ -113,7 +113,7 @@ func (s *Snapshot) commit(draft string, write func(draft string) (savedstate.Sta
 	metadata := *s // s may change only under the lock
 	saved, err := write(draft)
 	if err == nil {
-		metadata.Token, metadata.Runtime, metadata.Guest = saved.Token, saved.Runtime, saved.Guest
+		metadata.Token, metadata.Runtime, metadata.Guest, metadata.GPU = saved.Token, saved.Runtime, saved.Guest, saved.GPU
 		err = commitSnapshot(&metadata, draft, s.path)
 	}
 	if err != nil {
@@ -144,6 +144,9 @@ func (s *Snapshot) checkCompatible(e journal.Entry) error {
 	case s.WithMemory && s.Driver != e.Driver: // all drivers share the layer format
 		return fault.New(fault.InvalidInput, "snapshot %s has memory that only driver %s can restore, but sandbox %s uses %s",
 			s.ID, s.Driver, e.ID, e.Driver)
+	case s.WithMemory && s.Resources.GPUs != e.Resources.GPUs:
+		return fault.New(fault.InvalidInput, "snapshot %s has the memory of a sandbox with %d GPUs, but sandbox %s has %d",
+			s.ID, s.Resources.GPUs, e.ID, e.Resources.GPUs)
 	case !reflect.DeepEqual(s.Privileges, e.Privileges) || !slices.Equal(s.HostMounts, e.HostMounts):
 		return fault.New(fault.InvalidInput, "snapshot %s was taken with different privileges or host mounts than sandbox %s has", s.ID, e.ID)
 	case !slices.Equal(s.ReadOnlyVolumes, e.ReadOnlyVolumes):

@@ -20,6 +20,7 @@ type Source struct {
 	Idle   bool   // saved before the start command ran
 	Token  string // see savedstate.State.Token
 	Guest  string // see savedstate.State.Guest
+	GPU    string // see savedstate.State.GPU
 	Cached bool   // a start checkpoint, which the caller did not ask for
 	Paused bool   // the sandbox's own saved state
 	// RolledBack is savedstate.State.RolledBack.

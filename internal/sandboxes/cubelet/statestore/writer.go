@@ -24,6 +24,7 @@ type Writer struct {
 	Driver runtime.Driver
 	// Guest and GuestPath are the digest and the file of a guest that the host has put into the root.
 	Guest, GuestPath string
+	GPU              string // see savedstate.State.GPU
 	// SkipLayer makes a save with memory leave out the layer, a second copy of the files.
 	SkipLayer bool
 	// Packing, if set, selects the packed format, which has the files once.
@@ -80,7 +81,7 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 		if err := errors.Join(writeTenant(dir, w.Spec.Tenant), w.linkGuest(draft)); err != nil {
 			return saved, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
 		}
-		saved.Runtime, saved.Guest = w.Driver.WrittenBy(dir), w.Guest
+		saved.Runtime, saved.Guest, saved.GPU = w.Driver.WrittenBy(dir), w.Guest, w.GPU
 	}
 	err = savedstate.Commit(&saved, draft, path, &saved) // sets saved.Bytes
 	return saved, err
@@ -111,6 +112,17 @@ func (w Writer) freeze(ctx context.Context, withMemory bool) error {
 	if withMemory && w.Driver.HasNestedNetworks(ctx, w.Box) {
 		// Not fault.Unsupported: the master would then save only the files, which ends the containers.
 		return fault.New(fault.NestedNetworks, "sandbox %s runs containers with networks of their own, which gVisor cannot save", w.Spec.ID)
+	}
+	if !withMemory || w.Spec.Resources.GPUs == 0 {
+		return nil
+	}
+	// The sandbox is frozen, so no process can open the device between this check and the checkpoint.
+	holds, err := w.Driver.HoldsGPU(ctx, w.Box)
+	if err != nil {
+		return w.driverError("inspecting", err)
+	}
+	if holds {
+		return fault.New(fault.GPUInUse, "a process of sandbox %s has its GPU open", w.Spec.ID)
 	}
 	return nil
 }

@@ -65,6 +65,8 @@ class AsyncClient:
         memory: str | None = None,
         disk: str | None = None,
         shm: str | None = None,
+        gpu: int | None = None,
+        gpu_types: Sequence[str] | None = None,
         timeout: float | None = None,
         on_timeout: Literal["kill", "pause"] | None = None,
         auto_resume: bool = False,
@@ -91,6 +93,7 @@ class AsyncClient:
         if there is one. `timeout` ends the sandbox after that long without use, and `idle_pause` pauses it until its
         next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
+        `gpu` is a number of whole NVIDIA cards, and `gpu_types` lists the acceptable models, such as "H100".
         An option that the template overrides is an error.
 
         `record="VOLUME[:TASK]"` stores the sandbox's downloads in a volume, which is created if it is missing, and
@@ -102,7 +105,7 @@ class AsyncClient:
         if sum(source is not None for source in (template, image, snapshot)) != 1:
             raise invalid("a sandbox needs exactly one source", "pass a template, image or snapshot")
         capabilities, args = texts(capabilities), None if args is None else texts(args)
-        container = _wire.container(cpu, memory, shm, command, cwd, user, capabilities) | _wire.encode({"args": args})
+        container = _wire.container(cpu, memory, shm, _wire.gpu(gpu, gpu_types), command, cwd, user, capabilities) | _wire.encode({"args": args})
         body = {
             "template_id": template,
             "image": image,
@@ -198,6 +201,8 @@ class AsyncClient:
         max_memory: str | None = None,
         disk: str | None = None,
         shm: str | None = None,
+        gpu: int | None = None,
+        gpu_types: Sequence[str] | None = None,
         env: Environment | None = None,
         ports: Sequence[int] | None = None,
         network: models.NetworkConfig | None = None,
@@ -219,7 +224,7 @@ class AsyncClient:
             {"target": target, "args": args, "no_cache": no_cache or None, "registry": registry}
             | {"cpu": _wire.cores(build_cpu), "memory": build_memory, "disk": build_disk, "network": build_network}
         )
-        overrides = _wire.container(cpu, memory, shm, command, cwd, user, texts(capabilities))
+        overrides = _wire.container(cpu, memory, shm, _wire.gpu(gpu, gpu_types), command, cwd, user, texts(capabilities))
         if maximum := _wire.encode({"cpu": _wire.cores(max_cpu), "mem": max_memory}):
             overrides["max_resources"] = maximum
         if env:

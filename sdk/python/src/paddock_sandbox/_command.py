@@ -33,6 +33,7 @@ class Command:
     """One event loop serves the connection. Other loops may use the command too, and take over if that loop no longer runs.
 
     The timeout counts from now. For a `patient` command it counts from the process's start, and never ends the wait for a lost master.
+    A wait for a GPU never counts.
     """
 
     def __init__(self, http: Transport, request: Json, has_input: bool, patient: bool = False) -> None:
@@ -50,6 +51,7 @@ class Command:
         self.exit: Json | None = None
         self.error: BaseException | None = None
         self.lost = 0  # bytes of output that the guest dropped
+        self.gpu_wait = 0  # seconds for which the sandbox has waited for a card
 
         self._output: deque[tuple[Output, int]] = deque()  # each piece with the offset of its end
         self._received = self._stored = self._consumed = 0
@@ -262,10 +264,13 @@ class Command:
             while not self.pid:
                 await self._notified()
             self._began = time.monotonic()
-        await asyncio.sleep(self._began + self._timeout - time.monotonic())
         # Counting single seconds gives an event loop that was blocked the time to receive the command's status.
         waited = 0
         while waited < _GRACE * (2 if self._patient else 1):
+            if (left := self._began + self._timeout - time.monotonic()) > 0:  # A wait for a GPU postpones the beginning.
+                waited = 0
+                await asyncio.sleep(left)
+                continue
             self._store_output()  # The status of a command that has ended in time may wait behind unread output.
             await asyncio.sleep(1)
             waited = 0 if self._patient and not (self._socket and self._socket.responsive) else waited + 1
@@ -278,6 +283,12 @@ class Command:
             what = "the command's result" if self._attached else "the command's start"
             message = f"sandbox {self.sandbox_id} did not report {what} within the timeout of {self._timeout:g} seconds"
             self._end(UnavailableError("deadline_exceeded", message, "check that the master responds, or raise `timeout=`"))
+
+    def _note_gpu_wait(self) -> None:
+        if not self.gpu_wait:
+            log.info("sandbox %s is waiting for a GPU", self.sandbox_id)
+        self.gpu_wait += 1
+        self._began = time.monotonic() + 2  # The next report is due before this, however short the timeout is.
 
     def _patience(self, failure: Interrupted | PaddockError) -> float:
         patience = self._http.patience(failure, Repeat.ALWAYS)
@@ -298,6 +309,7 @@ class Command:
             if self._id and error.retryable:
                 raise Interrupted(error) from error
             raise
+        socket.on_gpu_wait = self._note_gpu_wait
         try:
             ready = await socket.ready()
             self._stop_if_replaced()

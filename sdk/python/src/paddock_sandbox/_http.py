@@ -195,6 +195,9 @@ class Transport:
             error.remedy += f"; the client does not use {unused[0]}, so set proxy= or PADDOCK_CLIENT_PROXY if only a proxy leads to the master"
         return error
 
+    def note_gpu_wait(self) -> None:
+        """Is called each second while a command waits for its sandbox to get a card."""
+
     def patience(self, failure: Interrupted | PaddockError, repeat: Repeat, host_outage: bool = False) -> float:
         """Returns for how many seconds a request that failed in this way is tried again."""
         if isinstance(failure, Interrupted) and not failure.sent:

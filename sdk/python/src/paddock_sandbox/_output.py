@@ -103,6 +103,8 @@ class Result:
     signal: str = ""
     reason: str = ""
     """Why it was killed, if known. It starts with a keyword such as "oom"."""
+    gpu_wait: float = 0
+    """The seconds, rounded down, for which an idle sandbox has waited for a GPU before the command could start."""
 
     @property
     def stdout(self) -> str:

@@ -168,6 +168,7 @@ class AsyncProcess:
             truncated=self._truncated or skipped,
             signal=status.get("signal", ""),
             reason=status.get("reason", ""),
+            gpu_wait=command.gpu_wait,
         )
         error: CommandError
         if isinstance(command.error, CommandTimeoutError):

@@ -62,6 +62,7 @@ class Socket:
         self._ticks = self._silent = self._unready = 0
         self._receiving = self._ready = False
         self.silent_limit = _SILENT_TICKS
+        self.on_gpu_wait: Callable[[], None] = lambda: None  # called each second while the sandbox waits for a card
         self._keepalive: asyncio.Task[None] | None = None
         self._timer = asyncio.get_running_loop().call_later(_TICK, self._tick)
 
@@ -144,6 +145,9 @@ class Socket:
                 raise Interrupted(failure) if message.get("reconnect") else failure
             if message.get("waking"):
                 self._unready = 0
+                if message.get("awaits_gpu"):
+                    self._http.note_gpu_wait()
+                    self.on_gpu_wait()
             elif message:
                 self._ready = True
                 return message

@@ -65,6 +65,8 @@ class Client:
         memory: str | None = None,
         disk: str | None = None,
         shm: str | None = None,
+        gpu: int | None = None,
+        gpu_types: Sequence[str] | None = None,
         timeout: float | None = None,
         on_timeout: Literal["kill", "pause"] | None = None,
         auto_resume: bool = False,
@@ -91,6 +93,7 @@ class Client:
         if there is one. `timeout` ends the sandbox after that long without use, and `idle_pause` pauses it until its
         next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
+        `gpu` is a number of whole NVIDIA cards, and `gpu_types` lists the acceptable models, such as "H100".
         An option that the template overrides is an error.
 
         `record="VOLUME[:TASK]"` stores the sandbox's downloads in a volume, which is created if it is missing, and
@@ -114,6 +117,8 @@ class Client:
                     memory=memory,
                     disk=disk,
                     shm=shm,
+                    gpu=gpu,
+                    gpu_types=gpu_types,
                     timeout=timeout,
                     on_timeout=on_timeout,
                     auto_resume=auto_resume,
@@ -192,6 +197,8 @@ class Client:
         max_memory: str | None = None,
         disk: str | None = None,
         shm: str | None = None,
+        gpu: int | None = None,
+        gpu_types: Sequence[str] | None = None,
         env: Environment | None = None,
         ports: Sequence[int] | None = None,
         network: models.NetworkConfig | None = None,
@@ -232,6 +239,8 @@ class Client:
                     max_memory=max_memory,
                     disk=disk,
                     shm=shm,
+                    gpu=gpu,
+                    gpu_types=gpu_types,
                     env=env,
                     ports=ports,
                     network=network,

@@ -125,10 +125,19 @@ def argv(command: CommandLine) -> list[str]:
     return texts(command)
 
 
+def gpu(count: int | None, models: Iterable[str] | None) -> dict[str, Any] | None:
+    if count is None and models:
+        raise invalid("gpu_types needs a number of cards", "also pass gpu=1")
+    if count is not None and type(count) is not int:
+        raise invalid(f"gpu is {count!r}, which is not a number of whole cards", "to share a card, let sandboxes take turns with idle_pause")
+    return None if count is None else {"count": count, "types": texts(models)}
+
+
 def container(
     cpu: float | None,
     memory: str | None,
     shm: str | None,
+    cards: dict[str, Any] | None,
     command: CommandLine | None,
     cwd: AnyPath | None,
     user: str | None,
@@ -141,7 +150,7 @@ def container(
     elif user:
         security["run_as_username"] = user
     settings = {
-        "resources": encode({"cpu": cores(cpu), "mem": memory, "shm": shm}) or None,
+        "resources": encode({"cpu": cores(cpu), "mem": memory, "shm": shm, "gpu": cards}) or None,
         "command": None if command is None else argv(command),
         "working_dir": None if cwd is None else text(cwd),
         "security_context": security or None,

@@ -25,11 +25,11 @@ from pydantic import Field, field_validator
 from . import models
 from ._client import AsyncClient
 from ._errors import BuildError, InvalidError, PaddockError, unavailable
-from ._evals import access, compose, downloads, ports, single
+from ._evals import access, compose, downloads, gpus, ports, single
 from ._evals.container import Container, Exec, NotStartedError
 from ._evals.frozen import Frozen
 from ._evals.lease import Lease, Size, connect, policy
-from ._evals.outages import WatchedTransport
+from ._evals.outages import WatchedTransport, gpu_report
 from ._evals.progress import Progress, warn
 from ._evals.project import Project
 from ._evals.record import Record, blocked_connections, describe
@@ -64,6 +64,7 @@ class PaddockOptions(EnvironmentOptions):
     record: str | None = Field(default=None, description="The volume in which the trials record their downloads.")
     replay: str | None = Field(default=None, description="The recording that answers the trials' downloads, as VOLUME or VOLUME@VERSION.")
     live: list[str] | None = Field(default=None, description="The domains that a recording leaves alone, such as a model's.")
+    share_gpus: bool | None = Field(default=None, description="Lets trials take turns on the GPUs while their agents wait for the model.")
 
     @field_validator("record", "replay", mode="before")
     @classmethod
@@ -120,6 +121,7 @@ class PaddockEnvironment(BaseEnvironment):
             network_allowlist_ipv4_cidrs=True,
             dynamic_network_policy=True,
             docker_compose=True,
+            gpus=True,
         )
 
     @cached_property
@@ -194,7 +196,7 @@ class PaddockEnvironment(BaseEnvironment):
         image: str | None = self.task_env_config.docker_image
         if not should_use_prebuilt_docker_image(self.environment_dir, docker_image=image, force_build=force_build):
             image = None
-        size = Size(self._effective_cpus, self._effective_memory_mb, self._effective_storage_mb)
+        size = Size(self._effective_cpus, self._effective_memory_mb, self._effective_storage_mb, gpus=self._gpus())
         labels, network = {"harness": "harbor", "trial": self.session_id[-63:]}, self._network(self.network_policy)
         self._client = self._client or connect()
         self._record.download_limit += max(size.disk, size.defaults.disk) << 20
@@ -211,6 +213,15 @@ class PaddockEnvironment(BaseEnvironment):
             )
         await self._upload_environment_dir_after_start()
         await self.ensure_dirs(self._mount_targets(writable_only=True))
+
+    def _gpus(self) -> gpus.GPUs | None:
+        if not self._effective_gpus:
+            return None
+        if self._uses_compose:
+            raise gpus.refuse_nested("the task")
+        wanted = gpus.GPUs(self._effective_gpus, self.task_env_config.gpu_types or ())
+        shared = self.options.share_gpus if isinstance(self.options, PaddockOptions) else None
+        return wanted if shared is None else replace(wanted, shared=shared)
 
     def _recording(self) -> Frozen | None:
         """A separate verifier has downloads of its own, which the agent cannot get."""
@@ -279,6 +290,7 @@ class PaddockEnvironment(BaseEnvironment):
         """Adds the sandbox, and the connections that its policy has blocked, to the trial's results."""
         entry: dict[str, Any] = {"environment": self.session_id, "sandbox_id": box.id, "template_id": box.info.template_id}
         entry["blocked_connections"] = None
+        entry |= gpu_report(box)
         self._record.sandboxes.append(entry)
         if self._frozen:
             await self._conclude_downloads(self._frozen, box)
@@ -373,6 +385,8 @@ class PaddockEnvironment(BaseEnvironment):
                 await callback(text, stream)
 
         async with self._never_scored():
+            if timeout:
+                await container.await_turn()
             task = background(container.run(Exec(argv, cwd, None if user is None else str(user), env or {}), _MAX_OUTPUT, listen))
             self._commands.add(task)
             try:
@@ -397,14 +411,14 @@ class PaddockEnvironment(BaseEnvironment):
         return self._client._http if self._client and isinstance(self._client._http, WatchedTransport) else None
 
     async def _wait(self, task: asyncio.Task[Result], timeout: float | None) -> None:
-        """Waits for a command until its timeout. The time in which Paddock does not answer is not counted."""
+        """Waits for a command until its timeout. The time in which Paddock does not answer, or has no free GPU, is not counted."""
         while transport := self._transport:
-            lost_before = transport.lost
+            lost_before = transport.lost + transport.gpu_wait
             if (await asyncio.wait([task], timeout=timeout))[0]:
                 return
             asked_at = time.monotonic()
             await self._container().usage()  # This lasts until an outage is over.
-            timeout = max(transport.lost - lost_before, time.monotonic() - asked_at)
+            timeout = max(transport.lost + transport.gpu_wait - lost_before, time.monotonic() - asked_at)
             if timeout < 1 or task.done():
                 return
             timeout += 2  # The command needs a moment to connect again.

@@ -37,7 +37,7 @@ from ._evals import access, compose, plain, progress, single
 from ._evals.container import Container, Exec, NotStartedError
 from ._evals.frozen import Frozen
 from ._evals.lease import Lease, connect, policy
-from ._evals.outages import WatchedTransport
+from ._evals.outages import WatchedTransport, gpu_report
 from ._evals.project import Project
 from ._evals.record import blocked_connections
 from ._evals.service import Service, ServiceStoppedError
@@ -109,6 +109,7 @@ class _Sample:
             if out_of_time and not self.failure:
                 self.failure = error if isinstance(error, PaddockError) else unavailable("the sample ran out of time while Paddock did not answer")
         report: dict[str, Any] = {"sandbox_id": box.id, "template_id": box.info.template_id, "blocked_connections": blocked}
+        report |= gpu_report(box)
         if self.frozen:
             if not self.failure:
                 await self._judge_downloads(self.frozen, box)

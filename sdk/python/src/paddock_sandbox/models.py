@@ -293,6 +293,17 @@ class FileDiff:
 
 
 @dataclass(frozen=True, kw_only=True)
+class GPUSpec:
+    """Asks for whole cards of one host. No other sandbox has them while the sandbox runs."""
+
+    count: int = 0
+    """Number of cards, up to 64; 0 means none. """
+    types: list[str] = field(default_factory=list)
+    """The acceptable models, such as "H100" or "A100-80GB"; empty means any. A card has a type if its name has all words of that type,
+    in any case. """
+
+
+@dataclass(frozen=True, kw_only=True)
 class InjectRule:
     """Sets a header on a sandbox's HTTPS requests to a domain. The host adds it, so the sandbox never has its value. A rule allows no
     traffic."""
@@ -548,6 +559,8 @@ class Resources:
     """Disk space in bytes. """
     slots: int = 0
     """Number of sandboxes. """
+    gpus: int = 0
+    """Number of whole cards. """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -749,6 +762,8 @@ class SandboxInfo:
     """Memory in bytes. """
     disk_bytes: int = 0
     """Size of the writable layer. """
+    gpus: int = 0
+    """Number of cards that it has while it runs. """
     labels: dict[str, str] = field(default_factory=dict)
     """Its labels, by which lists can filter. """
     reason: str = ""
@@ -942,6 +957,8 @@ class TemplateResources:
     """The most CPU that a sandbox may request; 0 if no maximum is declared. """
     max_mem_bytes: int = 0
     """The most memory that a sandbox may request; 0 if no maximum is declared. """
+    gpu: GPUSpec | None = None
+    """The cards of a sandbox whose create names none. """
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -67,7 +67,7 @@ export function TenantDialog({ tenant, onClose }: { tenant?: Master['Tenant']; o
             <Checkbox
               key={grant}
               label={allows}
-              checked={granted[grant] ?? (tenant?.grants ?? usualGrants)[grant]}
+              checked={granted[grant] ?? (tenant?.grants ?? usualGrants)[grant] ?? false}
               onChange={(on) => setGranted({ ...granted, [grant]: on })}
             />
           ))}

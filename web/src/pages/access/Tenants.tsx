@@ -64,7 +64,7 @@ export function Tenants() {
       optional: name !== 'sandboxes',
       cell: (tenant: Tenant) => {
         const used = current.get(tenant.name)?.[name];
-        return used === undefined ? '–' : <Load label={`${label} of ${tenant.name}`} used={used} limit={tenant.quota[name]} format={format} />;
+        return used === undefined ? '–' : <Load label={`${label} of ${tenant.name}`} used={used} limit={tenant.quota[name] ?? 0} format={format} />;
       },
     })),
     { header: 'Actions', hideHeader: true, align: 'right', cell: (tenant) => !tenant.operator && <Actions tenant={tenant} /> },

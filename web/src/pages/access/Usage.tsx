@@ -23,8 +23,9 @@ function Holdings({ rows }: { rows: Row[] }) {
   return (
     <div className="stats">
       {holdings.map(({ name, label, format }) => {
-        const used = rows.reduce((sum, row) => sum + row.current[name], 0);
+        const used = rows.reduce((sum, row) => sum + (row.current[name] ?? 0), 0);
         const limit = rows.length === 1 ? (rows[0]?.quota[name] ?? 0) : 0;
+        if (name === 'gpus' && used + limit === 0) return null;
         return (
           <Stat
             key={name}

@@ -8,6 +8,7 @@ export const holdings = [
   { name: 'memory_bytes', label: 'Memory', field: 'Memory (GiB)', unit: 2 ** 30, format: formatBytes },
   { name: 'disk_bytes', label: 'Disk', field: 'Disk (GiB)', unit: 2 ** 30, format: formatBytes },
   { name: 'storage_bytes', label: 'Storage', field: 'Storage (GiB)', unit: 2 ** 30, format: formatBytes },
+  { name: 'gpus', label: 'GPUs', field: 'GPUs', unit: 1, format: formatNumber },
 ] as const;
 
 export const limits = [...holdings, { name: 'creates_per_second', field: 'Creates per second', unit: 1 }] as const;
@@ -19,5 +20,6 @@ export const grants: [name: keyof Master['TenantGrants'], allows: string][] = [
   ['host_mounts', 'Mount host directories'],
   ['capabilities', 'Add Linux capabilities'],
   ['private_networks', 'Reach private addresses'],
+  ['gpus', 'Use GPUs, whose calls reach the host’s driver'],
   ['run_templates', 'Start runs in any of the operator’s templates'],
 ];

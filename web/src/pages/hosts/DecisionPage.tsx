@@ -8,7 +8,7 @@ import { Explanation } from './Explanation';
 /** The address of a dry run of the same request, or undefined if the form cannot express it. */
 function dryRunOf({ request, clipped }: Master['Decision']): string | undefined {
   const { template_id = '', resources, instance_type = '', driver = '', distribution_scope = [], affinity, direct_host, seed } = request;
-  if (affinity ?? direct_host ?? clipped) return undefined;
+  if (affinity ?? direct_host ?? clipped ?? resources.gpus) return undefined;
   const sizes = { cpu: String(resources.milli_cpu / 1000), memory: String(Math.ceil(resources.mem_bytes / 2 ** 20)) };
   return `/placement?${new URLSearchParams({ template: template_id, ...sizes, type: instance_type, driver, hosts: distribution_scope.join(','), seed })}`;
 }

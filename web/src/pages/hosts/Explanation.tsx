@@ -1,7 +1,7 @@
 import type { ReactNode } from 'react';
 import type { Master } from '../../api';
 import { Card, Facts, Icon, Id, Notice } from '../../components';
-import { capitalize, formatBytes, formatCpu, plural } from '../../lib/format';
+import { andGpus, capitalize, formatBytes, formatCpu, plural } from '../../lib/format';
 import { Funnel } from './Funnel';
 import { HostLink } from './parts';
 import { filterRemedy, filterTitle, scoreTitle } from './plugins';
@@ -45,6 +45,7 @@ function Remedy({ decision }: { decision: Decision }) {
     ['CPU', 'milli_cpu', formatCpu],
     ['Memory', 'mem_bytes', formatBytes],
     ['Disk', 'disk_bytes', formatBytes],
+    ['GPUs', 'gpus', String],
     ['Slots', 'slots', String],
   ] as const;
   return (
@@ -56,7 +57,7 @@ function Remedy({ decision }: { decision: Decision }) {
           </p>
           <ol className="funnel" aria-label="The request on the nearest host">
             {amounts.map(([label, name, format]) => {
-              const [asked, short] = [request.resources[name], nearest.short[name]];
+              const [asked, short] = [request.resources[name] ?? 0, nearest.short[name] ?? 0];
               if (asked === 0 || (name === 'slots' && short === 0)) return null;
               return (
                 <li key={name}>
@@ -88,7 +89,10 @@ function Request({ decision: { request, profile, clipped } }: { decision: Decisi
     <Card title="Request">
       <Facts
         items={[
-          ['Size', `${formatCpu(resources.milli_cpu)} · ${formatBytes(resources.mem_bytes)} memory · ${formatBytes(resources.disk_bytes)} disk`],
+          [
+            'Size',
+            `${formatCpu(resources.milli_cpu)} · ${formatBytes(resources.mem_bytes)} memory · ${formatBytes(resources.disk_bytes)} disk${andGpus(resources.gpus)}`,
+          ],
           ['Template', template_id && <Id id={template_id} href={`/templates/${template_id}`} />],
           ['Instance type', request.instance_type],
           ['Driver', request.driver],

@@ -19,7 +19,7 @@ import {
   usePaged,
   type Column,
 } from '../../components';
-import { capitalize, formatBytes, formatCpu, formatNumber, plural } from '../../lib/format';
+import { andGpus, capitalize, formatBytes, formatCpu, formatNumber, plural } from '../../lib/format';
 import { HostActions } from './HostActions';
 import { HostHealth, OperatorOnly, type Host } from './parts';
 
@@ -115,6 +115,11 @@ function Details({ host }: { host: Host }) {
           items={[
             ['Address', `${host.host_ip}:${host.grpc_port}`],
             ['Hardware', [formatCpu(capacity.milli_cpu), formatBytes(capacity.mem_bytes), usage.cpu_type].filter(Boolean).join(' · ')],
+            [
+              'GPUs',
+              host.gpu_model &&
+                `${host.gpu_model} with driver ${host.gpu_driver ?? ''}: ${host.allocated.gpus ?? 0} of ${host.allocatable.gpus ?? 0} in use`,
+            ],
             ['Instance type', host.instance_type],
             ['Zone', host.zone],
             ['Drivers', host.drivers?.map((driver) => (driver === host.default_driver ? `${driver} (default)` : driver)).join(', ')],
@@ -135,7 +140,7 @@ const columns: Column<Master['Sandbox']>[] = [
   { header: 'Status', cell: ({ status }) => <StatusBadge status={status} /> },
   { header: 'Tenant', optional: true, cell: ({ tenant }) => tenant ?? '–' },
   { header: 'Template', optional: true, cell: ({ template_id }) => <Id id={template_id} short href={`/templates/${template_id}`} /> },
-  { header: 'Size', optional: true, cell: ({ milli_cpu, mem_bytes }) => `${formatCpu(milli_cpu)} · ${formatBytes(mem_bytes)}` },
+  { header: 'Size', optional: true, cell: ({ milli_cpu, mem_bytes, gpus }) => `${formatCpu(milli_cpu)} · ${formatBytes(mem_bytes)}${andGpus(gpus)}` },
   { header: 'Created', optional: true, align: 'right', cell: ({ created_at }) => <RelativeTime at={created_at} /> },
   { header: 'Placement', hideHeader: true, align: 'right', cell: ({ sandbox_id }) => <Link href={`/placement/${sandbox_id}`}>Why here?</Link> },
 ];

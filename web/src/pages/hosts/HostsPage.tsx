@@ -12,6 +12,9 @@ const columns: Column<Host>[] = [
       <>
         <HostLink id={host.node_id} />
         <div className="muted small">{[host.host_ip, host.zone].filter(Boolean).join(' · ')}</div>
+        {host.gpu_model && (
+          <div className="muted small">{`${host.gpu_model}: ${host.allocated.gpus ?? 0} of ${host.allocatable.gpus ?? 0} in use`}</div>
+        )}
       </>
     ),
   },

@@ -19,6 +19,8 @@ const filters: Record<string, [requires: string, remedy: string]> = {
   mem: ['Has enough memory', 'Request less memory, wait for sandboxes to end, or add a host.'],
   disk: ['Has enough disk', 'Use a template with a smaller writable layer, or add a host.'],
   slots: ['Has a free slot', "Wait for sandboxes to end, or raise the hosts' quota."],
+  gpu_host: ['Has the right GPUs', 'Accept another type, or add a host with such cards. Sandboxes without cards try other hosts first.'],
+  gpus: ['Has enough free GPUs', 'Wait for sandboxes to end, let them take turns with an idle pause, or add a host.'],
   disk_usage: ['Disks are not full', 'Free disk space on the hosts.'],
   realtime_create_num: ['Not busy with creates', 'Try again in a moment.'],
 };

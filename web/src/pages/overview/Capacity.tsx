@@ -7,6 +7,7 @@ const resources = [
   { label: 'CPU', field: 'milli_cpu', format: formatCpu },
   { label: 'Memory', field: 'mem_bytes', format: formatBytes },
   { label: 'Disk', field: 'disk_bytes', format: formatBytes },
+  { label: 'GPUs', field: 'gpus', format: formatNumber },
 ] as const;
 
 /** What is allocated: of the fleet for an operator, and of the quota for a tenant. */
@@ -29,16 +30,20 @@ export function Capacity({ stats }: { stats: Master['Stats'] }) {
           note={unhealthy > 0 ? <b className="attention">{unhealthy} not healthy</b> : `of ${formatNumber(fleet.hosts)}`}
         />
       )}
-      {resources.map(({ label, field, format }) => (
-        <Stat
-          key={field}
-          label={`${label} allocated`}
-          value={format(used[field])}
-          note={limit[field] > 0 ? `of ${format(limit[field])}${fleet ? '' : ' quota'}` : !fleet && 'No quota'}
-        >
-          {limit[field] > 0 && <Meter label={label} value={used[field]} max={limit[field]} />}
-        </Stat>
-      ))}
+      {resources.map(({ label, field, format }) => {
+        const [value, max] = [used[field] ?? 0, limit[field] ?? 0];
+        if (field === 'gpus' && value + max === 0) return null;
+        return (
+          <Stat
+            key={field}
+            label={`${label} allocated`}
+            value={format(value)}
+            note={max > 0 ? `of ${format(max)}${fleet ? '' : ' quota'}` : !fleet && 'No quota'}
+          >
+            {max > 0 && <Meter label={label} value={value} max={max} />}
+          </Stat>
+        );
+      })}
     </div>
   );
 }

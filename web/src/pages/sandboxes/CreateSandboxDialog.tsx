@@ -2,7 +2,7 @@ import { useState } from 'react';
 import { Link, useLocation } from 'wouter';
 import { body, faultOf, master, useAction, useSession, type Master } from '../../api';
 import { Async, Checkbox, Dialog, Empty, Form, LinkButton, Loading, SelectField, TextArea, TextField, toastError } from '../../components';
-import { formatBytes, formatCpu, plural } from '../../lib/format';
+import { andGpus, formatBytes, formatCpu, plural } from '../../lib/format';
 import { parseList, parsePairs, parsePorts } from '../../lib/parse';
 import { useFields } from '../../lib/useFields';
 import { isUsable, templateName, useTemplates, type Template } from '../templates/template';
@@ -22,6 +22,7 @@ const blank = {
   internet: '',
   allow: '',
   private: '',
+  gpus: '',
   ...sizeForm,
   ...timeoutForm(),
 };
@@ -40,13 +41,14 @@ function showWarnings<Body extends { warnings?: string[] }>(response: Body): Bod
 
 async function create(fields: typeof blank, mounts: Mount[], injections: Injection[]): Promise<string[]> {
   const [cpu, mem, disk] = [fields.cpu, fields.memory, fields.disk].map((text) => text.trim() || undefined);
+  const gpu = fields.gpus ? { count: Number(fields.gpus) } : undefined;
   const request: Master['SandboxCreateRequest'] = {
     template_id: fields.template,
     ...timeoutRequest(fields),
     labels: parsePairs(fields.labels, 'Labels'),
     create_time_env_vars: parsePairs(fields.environment, 'Environment'),
     exposed_ports: parsePorts(fields.ports),
-    containers: (cpu ?? mem) ? [{ resources: { cpu, mem } }] : undefined,
+    containers: (cpu ?? mem ?? gpu) ? [{ resources: { cpu, mem, gpu } }] : undefined,
     writable_layer_size: disk,
     named_volumes: mounts.map((mount) => ({ ...mount, path: mount.path.trim() })),
     cube_network_config: {
@@ -64,7 +66,7 @@ async function create(fields: typeof blank, mounts: Mount[], injections: Injecti
 }
 
 function CreateForm({ templates, initial, onClose }: { templates: Template[]; initial: string; onClose: () => void }) {
-  const { isOperator, tenant } = useSession();
+  const { isOperator, tenant, grants } = useSession();
   const [, navigate] = useLocation();
   const chosen = templates.find((each) => each.template_id === initial) ?? templates.find((each) => each.alias === initial) ?? templates[0];
   const [fields, bind] = useFields({ ...blank, template: chosen?.template_id ?? '' });
@@ -89,7 +91,10 @@ function CreateForm({ templates, initial, onClose }: { templates: Template[]; in
             each.template_id ?? '',
             templateName(each) + (each.tenant && each.tenant !== tenant ? ` (${each.tenant})` : ''),
           ])}
-          hint={size && `${formatCpu(size.milli_cpu)}, ${formatBytes(size.mem_bytes)} of memory, ${formatBytes(size.disk_bytes)} of disk`}
+          hint={
+            size &&
+            `${formatCpu(size.milli_cpu)}, ${formatBytes(size.mem_bytes)} of memory, ${formatBytes(size.disk_bytes)} of disk${andGpus(size.gpu?.count, ', ')}`
+          }
           {...bind('template')}
         />
         <TextField label="Count" type="number" required min={1} max={1000} {...bind('count')} />
@@ -115,6 +120,7 @@ function CreateForm({ templates, initial, onClose }: { templates: Template[]; in
               {...bind('memory')}
             />
             <TextField label="Writable disk" placeholder="10Gi" {...bind('disk')} />
+            {grants.gpus && <TextField label="GPUs" type="number" min={0} max={64} hint="Whole cards of any type." {...bind('gpus')} />}
           </div>
           <VolumeFields rows={mounts} onChange={setMounts} />
           <SecretFields rows={injections} onChange={setInjections} />

@@ -79,6 +79,7 @@ function Detail({ template }: { template: Template }) {
               ['CPU', resources && formatCpu(resources.milli_cpu)],
               ['Memory', resources && formatBytes(resources.mem_bytes)],
               ['Writable disk', resources && formatBytes(resources.disk_bytes)],
+              ['GPUs', resources?.gpu && [resources.gpu.count, resources.gpu.types?.join(' or ')].filter(Boolean).join(' × ')],
               ['Driver', template.driver || "The host's default"],
               ['Distribution', template.distribution === 'on_demand' ? 'On demand: hosts fetch it at first use' : 'Eager: hosts keep a copy'],
               ['Instance type', template.instance_type],

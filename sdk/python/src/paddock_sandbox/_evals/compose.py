@@ -15,7 +15,7 @@ from .._client import AsyncClient
 from .._errors import AuthError, BuildError, ConflictError, InvalidError, NotFoundError
 from .._output import Line, Result
 from .._sandbox import AsyncSandbox
-from . import access, logins, progress, templates
+from . import access, gpus, logins, progress, templates
 from .lease import GIB, Lease, Size, policy
 from .once import Name, find, find_shared, once
 from .project import Project
@@ -168,9 +168,8 @@ class Compose:
 def check(config: Mapping[str, Any], directories: list[str]) -> None:
     """Refuses a project, as Docker Compose has read it, that needs a GPU or a file outside the given directories of the sandbox."""
     for name, service in config["services"].items():
-        devices = service.get("deploy", {}).get("resources", {}).get("reservations", {}).get("devices")
-        if service.get("runtime") == "nvidia" or service.get("gpus") or devices:
-            raise InvalidError("unsupported", f"service {name} needs a GPU, and sandboxes have none", "run the task elsewhere")
+        if gpus.requests_of(service):
+            raise gpus.refuse_nested(f"service {name}")
         build = service.get("build", {})
         needed = [volume["source"] for volume in service.get("volumes", ()) if volume["type"] == "bind" and not _within(volume["source"], *_SHARED)]
         needed += [build.get("context", ""), build.get("dockerfile", ""), *build.get("additional_contexts", {}).values()]

@@ -88,6 +88,13 @@ class Container(ABC):
         request = self.box._command(command.argv, command.cwd, command.user, command.env)
         return await self.box._start(request, command.stdin is not None, command.timeout, patient=True)
 
+    async def await_turn(self) -> None:
+        """Returns when a sandbox that shares its GPUs has them. Any call would wait for that, but only a command reports its wait."""
+        if self.box.info.idle_pause_ms:
+            with suppress(NotStartedError):  # An image without a shell has had its turn too.
+                async with self._start(Exec(["/bin/sh", "-c", ":"], "/")) as process:
+                    await process.wait()
+
     async def usage(self) -> Json:
         """Measures the sandbox. This waits through an outage, and fails if the sandbox is gone."""
         answer = await self.box._http.get("/cube/sandbox/metrics", host_outage=True, sandbox_id=self.box.id)

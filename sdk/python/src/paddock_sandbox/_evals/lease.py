@@ -13,6 +13,7 @@ from .._errors import NotFoundError, PaddockError, invalid
 from .._sandbox import AsyncSandbox
 from .._tasks import background, log
 from . import progress
+from .gpus import GPUs
 from .outages import WatchedTransport
 
 GIB = 1024
@@ -65,6 +66,7 @@ class Size:
     stated_memory: int | None = None
     stated_disk: int | None = None
     defaults: Defaults = field(default_factory=Defaults.from_environment)
+    gpus: GPUs | None = None
 
     @property
     def cpu(self) -> float:
@@ -83,6 +85,7 @@ class Lease:
     """A sandbox whose timeout is renewed until `end`.
 
     It has no idle pause, which would stop a trial's servers, and would save the registry logins in a builder's memory.
+    Only a sandbox that shares its GPUs has one.
     """
 
     running = ended = 0  # the trials of this process
@@ -110,9 +113,11 @@ class Lease:
         shm: str | None = None,
         driver: str | None = None,
         volumes: Sequence[models.NamedVolumeMount] | None = None,
+        gpus: GPUs | None = None,
     ) -> "Lease":
         """A sandbox that `builds` a template has that name."""
         wanted = f"a sandbox of the template {template} with {cpu:g} CPUs, {memory} MiB of memory and {disk} MiB of disk"
+        wanted += f", and {gpus.count} GPUs" if gpus else ""
         progress.current().wait_for(wanted)
         explainer = background(_explain_wait(client, template, wanted))
         try:
@@ -125,7 +130,9 @@ class Lease:
                 disk=f"{disk}Mi",
                 shm=shm,
                 timeout=_TIMEOUT,
-                idle_pause=math.inf,
+                gpu=gpus.count if gpus else None,
+                gpu_types=gpus.types if gpus else None,
+                idle_pause=(gpus and gpus.idle_pause) or math.inf,
                 env=env,
                 labels=labels,
                 network=replace(network, allow_public_traffic=False),

@@ -4,17 +4,17 @@ import math
 import re
 import shlex
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from . import access, syntax
+from . import access, gpus, syntax
 from .lease import Size
 from .project import Project
 from .templates import Dockerfile
 from .tree import Tree
 
-_HONORED = {"image", "build", "command", "working_dir", "environment", "network_mode", "cpus", "mem_limit", "shm_size", "deploy"}
+_HONORED = {"image", "build", "command", "working_dir", "environment", "network_mode", "cpus", "mem_limit", "shm_size", "deploy", "gpus", "runtime"}
 _WITHOUT_EFFECT = {"init", "stop_grace_period", "pull_policy"}
 
 
@@ -42,7 +42,10 @@ def recognize(project: Project, here: Tree | None = None) -> Plain | None:
         _only(document, {"services", "version", "name"})
         _only(service, _HONORED | _WITHOUT_EFFECT)
         _only(service.get("deploy", {}), {"resources"})
-        _only(service.get("deploy", {}).get("resources", {}), {"limits"})
+        _only(service.get("deploy", {}).get("resources", {}), {"limits", "reservations"})
+        _only(service.get("deploy", {}).get("resources", {}).get("reservations", {}), {"devices"})
+        if service.get("runtime", "nvidia") != "nvidia":
+            return None
         if tree and tree.among([".env"]) and (tree.root / ".env").exists() and project.sources.uses:
             return None
         if not all(isinstance(service.get(key, ""), str) for key in ("image", "working_dir")):
@@ -51,7 +54,7 @@ def recognize(project: Project, here: Tree | None = None) -> Plain | None:
         return Plain(
             name,
             _dockerfile(base, service["build"], variables, confined=bool(tree)) if "build" in service else str(service["image"]),
-            size_of(service),
+            replace(size_of(service), gpus=gpus.of_service(name, service)),
             _words(service.get("command")),
             _pairs(service.get("environment"), variables),
             service.get("working_dir"),

@@ -35,9 +35,11 @@ class Single(Container):
             yield process
 
     async def upload(self, source: Path, target: str) -> None:
+        await self.await_turn()
         await self._put(source, absolute(target))
 
     async def download(self, source: str, target: Path, room: Room) -> None:
+        await self.await_turn()
         await self._get(absolute(source), target, room)
 
 
@@ -79,6 +81,7 @@ async def start(
         shm=shm,
         driver=size.defaults.driver,
         volumes=volumes,
+        gpus=size.gpus,
     )
     container = Single(lease.box, size.stated_memory is not None, size.stated_disk is not None)
     try:

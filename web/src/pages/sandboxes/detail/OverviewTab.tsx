@@ -1,6 +1,6 @@
 import { useSession, type Master } from '../../../api';
 import { Card, Facts, Id, RelativeTime } from '../../../components';
-import { formatBytes, formatCpu } from '../../../lib/format';
+import { andGpus, formatBytes, formatCpu } from '../../../lib/format';
 import { TemplateLink } from '../../templates/TemplateLink';
 import { Durability } from '../Durability';
 import { Labels, RunLink, runOf } from '../Labels';
@@ -39,7 +39,10 @@ export function OverviewTab({ sandbox, usage }: { sandbox: Sandbox; usage: Usage
               ['Host', host && <Id id={host} href={isOperator ? `/hosts/${encodeURIComponent(host)}` : undefined} />],
               ['Address', sandbox.sandbox_ip && <code>{sandbox.sandbox_ip}</code>],
               ['Driver', sandbox.driver],
-              ['Size', `${formatCpu(sandbox.milli_cpu)} · ${formatBytes(sandbox.mem_bytes)} memory · ${formatBytes(sandbox.disk_bytes)} disk`],
+              [
+                'Size',
+                `${formatCpu(sandbox.milli_cpu)} · ${formatBytes(sandbox.mem_bytes)} memory · ${formatBytes(sandbox.disk_bytes)} disk${andGpus(sandbox.gpus)}`,
+              ],
               ['Saved state', isPaused(sandbox) && `${formatBytes(sandbox.kept_bytes ?? 0)}, ${sandbox.memory ? 'files and memory' : 'files only'}`],
               ['Durability', !hasEnded(sandbox) && <Durability copy={sandbox.durable} />],
               ['Drain', sandbox.moving && 'Moving to another host, where it will continue'],

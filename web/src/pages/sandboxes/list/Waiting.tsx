@@ -1,7 +1,7 @@
 import { useQuery } from '@tanstack/react-query';
 import { body, master, type Master } from '../../../api';
 import { Card, Id, RelativeTime, Table, type Column } from '../../../components';
-import { formatBytes, formatCpu, plural } from '../../../lib/format';
+import { andGpus, formatBytes, formatCpu, plural } from '../../../lib/format';
 
 type Group = Master['WaitingCreates'];
 
@@ -11,7 +11,11 @@ const columns: Column<Group>[] = [
   { header: 'Caller', cell: ({ caller }) => caller },
   { header: 'Template', optional: true, cell: ({ template_id: id }) => <Id id={id} href={`/templates/${id}`} short /> },
   { header: 'Creates', align: 'right', cell: ({ count }) => count },
-  { header: 'Size', optional: true, cell: ({ resources }) => `${formatCpu(resources.milli_cpu)}, ${formatBytes(resources.mem_bytes)}` },
+  {
+    header: 'Size',
+    optional: true,
+    cell: ({ resources }) => `${formatCpu(resources.milli_cpu)}, ${formatBytes(resources.mem_bytes)}${andGpus(resources.gpus, ', ')}`,
+  },
   { header: 'Reason', cell: ({ reason }) => <span className="waiting-reason">{reason}</span> },
   { header: 'Since', align: 'right', cell: ({ since }) => <RelativeTime at={since} /> },
 ];
