@@ -78,7 +78,7 @@ func (w *world) commands(t *testing.T) {
 		}
 	}
 	c.Must("tenant", "set", "first", "--grant", "host-mounts", "--max-sandboxes", "5", "--max-cpu", "2500m", "--max-memory", "4Gi")
-	matches(c.Must("tenant", "list"), `^first +host-mounts,sandboxes +5 +2.5 CPU +4 GiB +- +- +-$`)
+	matches(c.Must("tenant", "list"), `^first +host-mounts,sandboxes +5 +2.5 CPU +4 GiB +- +- +- +-$`)
 	matches(c.Must("tenant", "show", "--api-key", w.readOnly), `^name: +first$`)
 	matches(c.Must("key", "list", "--tenant", "first"), `^key-\w{12} +first +member +REVOKED `)
 	matches(c.Must("volume", "list", "--as-tenant", "first"), `^volume-of-first `)
