@@ -1589,7 +1589,7 @@ paths:
       operationId: getCubeSandboxPaths
       tags:
         - sandboxes
-      summary: Get where a user's relative paths start, and where that user's commands start.
+      summary: Get a user's home directory, and where that user's commands and relative paths start.
       parameters:
         - name: sandbox_id
           in: query
@@ -5129,7 +5129,7 @@ components:
           description: Each sandbox's disk space, such as "10Gi"; a bare number means Gi.
           type: string
         exposed_ports:
-          description: "Ports that the proxy may reach; default: those of EXPOSE."
+          description: Ports that the proxy may reach; EXPOSE opens none.
           type: array
           items:
             type: integer
@@ -5456,6 +5456,10 @@ components:
           description: Idle pause of the copies, at least 100; -1 means none, and 0 the sandbox's.
           type: integer
           format: int64
+        paused_retention:
+          description: As in a create. The copies do not inherit the sandbox's.
+          type: integer
+          format: int64
       required:
         - sandbox_id
     CommandInfo:
@@ -5707,7 +5711,7 @@ components:
           items:
             $ref: "#/components/schemas/KeyValue"
         resources:
-          description: The sandbox's size, unless the template fixes it.
+          description: The sandbox's size; it is an error if the template fixes another.
           $ref: "#/components/schemas/Quantity"
         no_start:
           description: Runs neither the start command nor the template's readiness probe. It excludes `command` and `args`.
@@ -5722,7 +5726,7 @@ components:
           description: Replaces the template's limits of each process.
           $ref: "#/components/schemas/RLimit"
         security_context:
-          description: Applies only if the template has no security context.
+          description: Adds to the restrictions of the template. It is an error if it would undo one.
           $ref: "#/components/schemas/SecurityContext"
         volume_mounts:
           description: Added to the template's, and replace any at the same path.
@@ -6124,6 +6128,9 @@ components:
           type: array
           items:
             type: string
+        internet_by_default:
+          description: Allows all domains, unless the request or the template sets internet access or has an allow list.
+          type: boolean
       required:
         - task
     DriverCapabilities:
@@ -8367,11 +8374,6 @@ components:
           type: array
           items:
             type: string
-        exposed_ports:
-          description: The ports of EXPOSE.
-          type: array
-          items:
-            type: integer
         probe:
           description: The probe of HEALTHCHECK.
           $ref: "#/components/schemas/Probe"
@@ -8909,7 +8911,7 @@ components:
           description: The model and the driver of the cards that the memory was saved with.
           type: string
     NetworkConfig:
-      description: A sandbox's network policy. Outbound traffic is denied unless the policy allows it. `allowOut` takes precedence over `denyOut`.
+      description: "A sandbox's network policy. Outbound traffic is denied unless the policy allows it. Of two entries that match, the more specific one wins: a name is more specific than a network, and a denial wins a tie."
       type: object
       properties:
         allowInternetAccess:
@@ -8921,7 +8923,7 @@ components:
           items:
             type: string
         denyOut:
-          description: Destinations to deny, in the form of `allowOut`, which takes precedence.
+          description: Destinations to deny, in the form of `allowOut` but without ports.
           type: array
           items:
             type: string
@@ -8959,7 +8961,7 @@ components:
           items:
             type: string
         home:
-          description: Where relative paths start, both of files and of a command's cwd.
+          description: The directory that ~ stands for.
           type: string
         working_dir:
           description: Where a command without a cwd starts.
@@ -9252,6 +9254,12 @@ components:
         limit:
           description: "Must equal the request if it is set: a sandbox cannot exceed its request."
           $ref: "#/components/schemas/Limit"
+        default_cpu:
+          description: Says that the CPU of a create is only its client's default. A template's fixed size then replaces it, instead of failing the create.
+          type: boolean
+        default_mem:
+          description: The same for the memory.
+          type: boolean
         gpu:
           description: Asks for NVIDIA cards, which needs the grant "gpus". A create's replaces the template's.
           $ref: "#/components/schemas/GPUSpec"
@@ -10181,7 +10189,7 @@ components:
           description: When it was created.
           type: string
         end_at:
-          description: When the idle timeout expires, unless there is activity.
+          description: When the idle timeout expires, or the retention after it, unless there is activity.
           type: string
         generation:
           description: Increases with each pause, resume and rollback.
@@ -10214,7 +10222,7 @@ components:
           description: Its network policy.
           $ref: "#/components/schemas/NetworkConfig"
         exposed_ports:
-          description: The ports that the proxy may reach.
+          description: The ports that the proxy may reach; only the guest's, 49983, if it exposes none, and empty if it exposes all.
           type: array
           items:
             type: integer
@@ -10389,12 +10397,19 @@ components:
           description: "Unique among the tenant's sandboxes until the sandbox's termination begins: a create with a name that is taken fails with \"already_exists\". It has 1 to 63 lowercase letters, digits and inner hyphens, and must not look like an ID or the end of one. Batches cannot have it."
           type: string
         reuse:
-          description: Returns the sandbox that has `name`, if there is one, instead of failing. The call waits until that sandbox has started, and resumes it if it is paused. It keeps its own settings.
+          description: Returns the sandbox that has `name`, if there is one, instead of failing. The call waits until that sandbox has started, and resumes it if it is paused. It keeps its own settings, so the call fails with "state_conflict" if it states another network policy, other privileges or other mounts.
           type: boolean
         idle_pause_ms:
           description: Pauses the sandbox after that many milliseconds without use, at least 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
           type: integer
           format: int64
+        paused_retention:
+          description: Deletes the sandbox once its timeout has kept it paused for that many seconds. It needs `pause`. By default such a sandbox is kept, and so is one whose `on_timeout` is set again later.
+          type: integer
+          format: int64
+        throwaway:
+          description: Says that `timeout` only removes the sandbox if its client has abandoned it. Copies do not inherit such a timeout.
+          type: boolean
         no_inherit:
           description: "Lists settings that are not taken from the snapshot, since a false or empty field counts as unset: auto_resume, distribution_scope, allowOut, denyOut, no_new_privs, readonly_rootfs, capabilities or volume_mounts."
           type: array
@@ -10420,7 +10435,7 @@ components:
           description: Makes the guest API require the sandbox's access token. Absent means true, unless the master's auth.open_guests is on.
           type: boolean
         exposed_ports:
-          description: Ports that the proxy may reach, in addition to the template's.
+          description: Ports that the proxy may reach, in addition to the template's; by default it reaches none.
           type: array
           items:
             type: integer
@@ -10430,7 +10445,7 @@ components:
           additionalProperties:
             type: string
         labels:
-          description: Up to 64 labels, by which lists can filter; the template's win a conflict.
+          description: Up to 64 labels, by which lists can filter; they replace those of the template that have the same name.
           type: object
           additionalProperties:
             type: string
@@ -10464,7 +10479,7 @@ components:
           description: Like `ins_id`, but selects the host by its address.
           type: string
         cube_network_config:
-          description: "Merged with the template's policy: `NetworkConfig.allowInternetAccess` replaces the template's value, and the lists are concatenated."
+          description: "Merged with the template's policy: `NetworkConfig.allowInternetAccess` replaces the template's value, and the lists are joined. Its denials beat whatever the template allows."
           $ref: "#/components/schemas/NetworkConfig"
         cubevs_context:
           description: Legacy name of `cube_network_config`.
@@ -10519,12 +10534,19 @@ components:
           description: "Unique among the tenant's sandboxes until the sandbox's termination begins: a create with a name that is taken fails with \"already_exists\". It has 1 to 63 lowercase letters, digits and inner hyphens, and must not look like an ID or the end of one. Batches cannot have it."
           type: string
         reuse:
-          description: Returns the sandbox that has `name`, if there is one, instead of failing. The call waits until that sandbox has started, and resumes it if it is paused. It keeps its own settings.
+          description: Returns the sandbox that has `name`, if there is one, instead of failing. The call waits until that sandbox has started, and resumes it if it is paused. It keeps its own settings, so the call fails with "state_conflict" if it states another network policy, other privileges or other mounts.
           type: boolean
         idle_pause_ms:
           description: Pauses the sandbox after that many milliseconds without use, at least 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
           type: integer
           format: int64
+        paused_retention:
+          description: Deletes the sandbox once its timeout has kept it paused for that many seconds. It needs `pause`. By default such a sandbox is kept, and so is one whose `on_timeout` is set again later.
+          type: integer
+          format: int64
+        throwaway:
+          description: Says that `timeout` only removes the sandbox if its client has abandoned it. Copies do not inherit such a timeout.
+          type: boolean
         no_inherit:
           description: "Lists settings that are not taken from the snapshot, since a false or empty field counts as unset: auto_resume, distribution_scope, allowOut, denyOut, no_new_privs, readonly_rootfs, capabilities or volume_mounts."
           type: array
@@ -10550,7 +10572,7 @@ components:
           description: Makes the guest API require the sandbox's access token. Absent means true, unless the master's auth.open_guests is on.
           type: boolean
         exposed_ports:
-          description: Ports that the proxy may reach, in addition to the template's.
+          description: Ports that the proxy may reach, in addition to the template's; by default it reaches none.
           type: array
           items:
             type: integer
@@ -10560,7 +10582,7 @@ components:
           additionalProperties:
             type: string
         labels:
-          description: Up to 64 labels, by which lists can filter; the template's win a conflict.
+          description: Up to 64 labels, by which lists can filter; they replace those of the template that have the same name.
           type: object
           additionalProperties:
             type: string
@@ -10594,7 +10616,7 @@ components:
           description: Like `ins_id`, but selects the host by its address.
           type: string
         cube_network_config:
-          description: "Merged with the template's policy: `NetworkConfig.allowInternetAccess` replaces the template's value, and the lists are concatenated."
+          description: "Merged with the template's policy: `NetworkConfig.allowInternetAccess` replaces the template's value, and the lists are joined. Its denials beat whatever the template allows."
           $ref: "#/components/schemas/NetworkConfig"
         cubevs_context:
           description: Legacy name of `cube_network_config`.
@@ -10705,6 +10727,9 @@ components:
           type: array
           items:
             type: integer
+        add_exposed_port:
+          description: A port to expose besides the current ones; excludes `exposed_ports`.
+          type: integer
         labels:
           description: The new labels.
           type: object
@@ -12330,7 +12355,7 @@ components:
           description: Legacy name of `sandbox_id`.
           type: string
         timeout:
-          description: Seconds; -1 means none, and 0 expires immediately.
+          description: Seconds; -1 means none; 0 pauses it now, and needs `pause`.
           type: integer
           format: int64
         on_timeout:

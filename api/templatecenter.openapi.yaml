@@ -1091,7 +1091,7 @@ components:
         - name
         - value
     NetworkConfig:
-      description: A sandbox's network policy. Outbound traffic is denied unless the policy allows it. `allowOut` takes precedence over `denyOut`.
+      description: "A sandbox's network policy. Outbound traffic is denied unless the policy allows it. Of two entries that match, the more specific one wins: a name is more specific than a network, and a denial wins a tie."
       type: object
       properties:
         allowInternetAccess:
@@ -1103,7 +1103,7 @@ components:
           items:
             type: string
         denyOut:
-          description: Destinations to deny, in the form of `allowOut`, which takes precedence.
+          description: Destinations to deny, in the form of `allowOut` but without ports.
           type: array
           items:
             type: string
@@ -1212,6 +1212,12 @@ components:
         limit:
           description: "Must equal the request if it is set: a sandbox cannot exceed its request."
           $ref: "#/components/schemas/Limit"
+        default_cpu:
+          description: Says that the CPU of a create is only its client's default. A template's fixed size then replaces it, instead of failing the create.
+          type: boolean
+        default_mem:
+          description: The same for the memory.
+          type: boolean
         gpu:
           description: Asks for NVIDIA cards, which needs the grant "gpus". A create's replaces the template's.
           $ref: "#/components/schemas/GPUSpec"

@@ -3620,7 +3620,7 @@ components:
         - inputTokens
         - outputTokens
     NetworkConfig:
-      description: A sandbox's network policy. Outbound traffic is denied unless the policy allows it. `allowOut` takes precedence over `denyOut`.
+      description: "A sandbox's network policy. Outbound traffic is denied unless the policy allows it. Of two entries that match, the more specific one wins: a name is more specific than a network, and a denial wins a tie."
       type: object
       properties:
         allowInternetAccess:
@@ -3632,7 +3632,7 @@ components:
           items:
             type: string
         denyOut:
-          description: Destinations to deny, in the form of `allowOut`, which takes precedence.
+          description: Destinations to deny, in the form of `allowOut` but without ports.
           type: array
           items:
             type: string

@@ -37,6 +37,7 @@ type Client struct {
 
 	direct   *http.Client // the connections that the client would use without a proxy
 	proxyURL string
+	insecure bool
 }
 
 // New returns a client for the master at address, which is a URL such as
@@ -92,7 +93,16 @@ func WithProxy(proxyURL string) Option {
 }
 
 func (c *Client) connect(direct *http.Client, proxyURL string) {
-	c.direct, c.proxyURL, c.caller.HTTP = direct, proxyURL, clientproxy.Through(direct, proxyURL)
+	c.direct, c.proxyURL, c.caller.HTTP = direct, proxyURL, clientproxy.ForKey(direct, c.caller.Base, proxyURL, c.insecure)
+}
+
+// WithInsecureHTTP lets the client send its key to another machine without TLS. Otherwise each call to such an
+// address fails with "invalid_input", unless the variable PADDOCK_INSECURE_HTTP is true.
+func WithInsecureHTTP() Option {
+	return func(c *Client) {
+		c.insecure = true
+		c.connect(c.direct, c.proxyURL)
+	}
 }
 
 // WithRequestHook calls hook before each request is sent. The hook can add

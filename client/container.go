@@ -11,11 +11,11 @@ type ContainerOverride struct {
 	Resources  *ResourceSpec `json:"resources,omitempty"`           // the size of each sandbox
 	Probe      *Probe        `json:"probe,omitempty"`               // readiness probe of each sandbox
 
-	DNS          *DNSConfig        `json:"dns_config,omitempty"`                                                                                 // the resolver's settings
-	Security     *SecurityContext  `json:"security_context,omitempty" strict:"true"`                                                             // the user and privileges of processes
-	RLimit       *RLimit           `json:"r_limit,omitempty"`                                                                                    // limits of each process
-	Annotations  map[string]string `json:"annotations,omitempty"`                                                                                // stored and returned, not interpreted
-	VolumeMounts []VolumeMount     `json:"volume_mounts,omitempty" strict:"true" except:"propagation,uid,gid,exec,sub_path,recursive_read_only"` // host directories to mount
+	DNS          *DNSConfig        `json:"dns_config,omitempty"`                     // the resolver's settings
+	Security     *SecurityContext  `json:"security_context,omitempty" strict:"true"` // the user and privileges of processes
+	RLimit       *RLimit           `json:"r_limit,omitempty"`                        // limits of each process
+	Annotations  map[string]string `json:"annotations,omitempty"`                    // stored and returned, not interpreted
+	VolumeMounts []VolumeMount     `json:"volume_mounts,omitempty" strict:"true"`    // host directories to mount
 	// MaxResources lets a create choose the CPU or memory up to this maximum, which
 	// also limits a resize. The value in Resources is then only the default.
 	MaxResources *ResourceLimit `json:"max_resources,omitempty"`
@@ -28,7 +28,7 @@ type Container struct {
 	Command   []string      `json:"command,omitempty" max:"32768"` // the start command; replaces the entrypoint and discards its arguments
 	Args      []string      `json:"args,omitempty" max:"32768"`    // replaces the start command's arguments
 	Envs      []KeyValue    `json:"envs,omitempty" max:"10000"`    // variables of every process
-	Resources *ResourceSpec `json:"resources,omitempty"`           // the sandbox's size, unless the template fixes it
+	Resources *ResourceSpec `json:"resources,omitempty"`           // the sandbox's size; it is an error if the template fixes another
 	// NoStart runs neither the start command nor the template's readiness probe. It excludes Command and Args.
 	NoStart bool `json:"no_start,omitempty"`
 
@@ -36,10 +36,10 @@ type Container struct {
 	DNS        *DNSConfig `json:"dns_config,omitempty"`  // replaces the template's resolver settings
 	RLimit     *RLimit    `json:"r_limit,omitempty"`     // replaces the template's limits of each process
 
-	// Security applies only if the template has no security context.
+	// Security adds to the restrictions of the template. It is an error if it would undo one.
 	Security *SecurityContext `json:"security_context,omitempty" strict:"true"`
 	// VolumeMounts are added to the template's, and replace any at the same path.
-	VolumeMounts []VolumeMount `json:"volume_mounts,omitempty" strict:"true" except:"propagation,uid,gid,exec,sub_path,recursive_read_only"`
+	VolumeMounts []VolumeMount `json:"volume_mounts,omitempty" strict:"true"`
 }
 
 // KeyValue is an environment variable.
@@ -56,6 +56,10 @@ type ResourceSpec struct {
 	Shm string `json:"shm,omitempty"`
 	// Limit must equal the request if it is set: a sandbox cannot exceed its request.
 	Limit *ResourceLimit `json:"limit,omitempty"`
+	// DefaultCPU says that the CPU of a create is only its client's default. A template's fixed size then replaces it,
+	// instead of failing the create.
+	DefaultCPU bool `json:"default_cpu,omitempty"`
+	DefaultMem bool `json:"default_mem,omitempty"` // the same for the memory
 	// GPU asks for NVIDIA cards, which needs the grant "gpus". A create's replaces the template's.
 	GPU *GPUSpec `json:"gpu,omitempty" strict:"true"`
 }
@@ -75,14 +79,15 @@ type ResourceLimit struct {
 }
 
 // NetworkConfig is a sandbox's network policy. Outbound traffic is denied unless
-// the policy allows it. AllowOut takes precedence over DenyOut.
+// the policy allows it. Of two entries that match, the more specific one wins: a name is more
+// specific than a network, and a denial wins a tie.
 type NetworkConfig struct {
 	// AllowInternetAccess allows all public addresses. The default is false.
 	AllowInternetAccess *bool `json:"allowInternetAccess,omitempty"`
 	// AllowOut lists domains (including wildcards such as *.example.com), NAME:PORT for one TCP port, IPv4
 	// addresses and CIDR blocks. Private addresses must be listed explicitly.
 	AllowOut []string `json:"allowOut,omitempty"`
-	DenyOut  []string `json:"denyOut,omitempty"` // destinations to deny, in the form of AllowOut, which takes precedence
+	DenyOut  []string `json:"denyOut,omitempty"` // destinations to deny, in the form of AllowOut but without ports
 	// Inject sets headers on HTTPS requests. Templates and builds cannot have such rules.
 	Inject []InjectRule `json:"inject,omitempty"`
 	// Rules is CubeSandbox's list. The server translates it to Inject, and rejects

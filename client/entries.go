@@ -39,7 +39,7 @@ func (c *Client) MakeDirectory(ctx context.Context, sandboxID, path string) erro
 // PathsResponse has the default directories of a user in a sandbox.
 type PathsResponse struct {
 	Envelope   `schema:"PathsResponse"`
-	Home       string `json:"home"`        // where relative paths start, both of files and of a command's cwd
+	Home       string `json:"home"`        // the directory that ~ stands for
 	WorkingDir string `json:"working_dir"` // where a command without a cwd starts
 }
 

@@ -43,6 +43,7 @@ func behindProxy(t *testing.T, certificate *tls.Config) string {
 }
 
 func TestCallsGoThroughAProxy(t *testing.T) {
+	t.Setenv("PADDOCK_INSECURE_HTTP", "true")
 	certificate := service.NewCertificate(t).TLS
 	trust := certificate.Clone()
 	trust.ServerName = "localhost" // the name in the master's certificate
@@ -68,6 +69,7 @@ func TestCallsGoThroughAProxy(t *testing.T) {
 }
 
 func TestAProxysFailuresAreReportedAsItsOwn(t *testing.T) {
+	t.Setenv("PADDOCK_INSECURE_HTTP", "true")
 	proxy, secure := service.NewProxy(t, nil), service.NewProxy(t, service.NewCertificate(t).TLS)
 	wrongUser := strings.Replace(proxy.URL, "alice", "bob", 1)
 	master, closed := behindProxy(t, nil), service.FreeAddr(t)
@@ -100,6 +102,7 @@ func TestAProxysFailuresAreReportedAsItsOwn(t *testing.T) {
 
 // Repeating a wrong password could lock the user's account.
 func TestAProxysRefusalIsNotRetried(t *testing.T) {
+	t.Setenv("PADDOCK_INSECURE_HTTP", "true")
 	proxy := service.NewProxy(t, nil)
 	api := client.New(behindProxy(t, nil), "key", client.WithProxy(strings.Replace(proxy.URL, "alice", "bob", 1)))
 	_, execErr := api.Exec(t.Context(), client.ExecRequest{SandboxID: "i1", Command: []string{"true"}}, io.Discard, io.Discard)

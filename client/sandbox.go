@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -37,7 +38,7 @@ type Sandbox struct {
 	Labels     map[string]string `json:"labels,omitempty"`              // its labels, by which lists can filter
 	Reason     string            `json:"reason,omitempty"`              // why it ended, or why its last pause or resume failed
 	CreatedAt  string            `json:"created_at"`                    // when it was created
-	EndAt      string            `json:"end_at,omitempty"`              // when the idle timeout expires, unless there is activity
+	EndAt      string            `json:"end_at,omitempty"`              // when the idle timeout expires, or the retention after it, unless there is activity
 	Generation int64             `json:"generation"`                    // increases with each pause, resume and rollback
 	Timeout    int64             `json:"timeout"`                       // idle timeout in seconds; -1 means none
 	OnTimeout  string            `json:"on_timeout,omitempty"`          // what the timeout does: OnTimeoutKill or OnTimeoutPause
@@ -47,7 +48,7 @@ type Sandbox struct {
 	Memory     bool              `json:"memory,omitempty"`              // its saved state includes memory
 	SavedBytes int64             `json:"kept_bytes,omitempty"`          // size of its saved state while it is paused
 	Network    *NetworkConfig    `json:"cube_network_config,omitempty"` // its network policy
-	Ports      []int32           `json:"exposed_ports,omitempty"`       // the ports that the proxy may reach
+	Ports      []int32           `json:"exposed_ports,omitempty"`       // the ports that the proxy may reach; only the guest's, 49983, if it exposes none, and empty if it exposes all
 	// Unreachable is set while its host sends no heartbeats. Status is then the last
 	// known state: the sandbox may still run, and continues if the host returns.
 	Unreachable bool `json:"unreachable,omitempty"`
@@ -72,6 +73,11 @@ type Sandbox struct {
 	E2B          *E2BOptions        `json:"e2b,omitempty"`                  // the E2B options of its create; set only when one sandbox is inspected
 	// Durable describes its copy in the object store. It is nil if there is none.
 	Durable *Durability `json:"durable,omitempty"`
+}
+
+// Exposes reports whether the proxy may reach a port of the sandbox.
+func (s *Sandbox) Exposes(port int32) bool {
+	return len(s.Ports) == 0 || slices.Contains(s.Ports, port)
 }
 
 // StartExit is the result of a sandbox's start command.

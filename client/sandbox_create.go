@@ -24,11 +24,17 @@ type SandboxCreateRequest struct {
 	// and inner hyphens, and must not look like an ID or the end of one. Batches cannot have it.
 	Name string `json:"name,omitempty"`
 	// Reuse returns the sandbox that has Name, if there is one, instead of failing. The call waits until
-	// that sandbox has started, and resumes it if it is paused. It keeps its own settings.
+	// that sandbox has started, and resumes it if it is paused. It keeps its own settings, so the call fails with
+	// "state_conflict" if it states another network policy, other privileges or other mounts.
 	Reuse bool `json:"reuse,omitempty"`
 	// IdlePauseMS pauses the sandbox after that many milliseconds without use, at least
 	// 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
 	IdlePauseMS int64 `json:"idle_pause_ms,omitempty"`
+	// PausedRetention deletes the sandbox once its timeout has kept it paused for that many seconds. It needs
+	// OnTimeoutPause. By default such a sandbox is kept, and so is one whose OnTimeout is set again later.
+	PausedRetention int64 `json:"paused_retention,omitempty"`
+	// Throwaway says that Timeout only removes the sandbox if its client has abandoned it. Copies do not inherit such a timeout.
+	Throwaway bool `json:"throwaway,omitempty"`
 	// NoInherit lists settings that are not taken from the snapshot, since a false or empty
 	// field counts as unset: auto_resume, distribution_scope, allowOut, denyOut,
 	// no_new_privs, readonly_rootfs, capabilities or volume_mounts.
@@ -47,9 +53,9 @@ type SandboxCreateRequest struct {
 	// Secure makes the guest API require the sandbox's access token. Nil means true,
 	// unless the master's auth.open_guests is on.
 	Secure      *bool             `json:"secure,omitempty"`
-	Ports       []int32           `json:"exposed_ports,omitempty"`                    // ports that the proxy may reach, in addition to the template's
+	Ports       []int32           `json:"exposed_ports,omitempty"`                    // ports that the proxy may reach, in addition to the template's; by default it reaches none
 	Annotations map[string]string `json:"annotations,omitempty"`                      // up to 64 entries; some, such as AnnotationPorts, change the sandbox
-	Labels      map[string]string `json:"labels,omitempty"`                           // up to 64 labels, by which lists can filter; the template's win a conflict
+	Labels      map[string]string `json:"labels,omitempty"`                           // up to 64 labels, by which lists can filter; they replace those of the template that have the same name
 	Envs        map[string]string `json:"create_time_env_vars,omitempty" max:"10000"` // variables of every process
 	Containers  []Container       `json:"containers,omitempty" max:"1"`               // at most one entry, with the command, size and privileges
 	Scope       []string          `json:"distribution_scope,omitempty"`               // eligible hosts or zones
@@ -64,7 +70,7 @@ type SandboxCreateRequest struct {
 	InsID string `json:"ins_id,omitempty"`
 	InsIP string `json:"ins_ip,omitempty"` // like InsID, but selects the host by its address
 	// Network is merged with the template's policy: [NetworkConfig.AllowInternetAccess] replaces
-	// the template's value, and the lists are concatenated.
+	// the template's value, and the lists are joined. Its denials beat whatever the template allows.
 	Network       *NetworkConfig `json:"cube_network_config,omitempty" strict:"true"`
 	LegacyNetwork *NetworkConfig `json:"cubevs_context,omitempty" strict:"true"` // legacy name of Network
 	E2B           *E2BOptions    `json:"e2b,omitempty"`                          // makes the sandbox behave as E2B's clients expect

@@ -54,6 +54,7 @@ type SandboxUpdateRequest struct {
 	LegacyAction    string             `json:"action,omitempty"`                            // "pause" or "resume"; excludes the fields below
 	Network         *NetworkConfig     `json:"cube_network_config,omitempty" strict:"true"` // the new network policy, including its injection rules
 	Ports           *[]int32           `json:"exposed_ports,omitempty"`                     // the new ports; an empty list closes all but the guest's
+	AddPort         int32              `json:"add_exposed_port,omitempty"`                  // a port to expose besides the current ones; excludes Ports
 	Labels          *map[string]string `json:"labels,omitempty"`                            // the new labels
 }
 
@@ -73,13 +74,13 @@ type TimeoutRequest struct {
 	RequestID       string `json:"requestID"`              // returned in the response, to identify the request
 	SandboxID       string `json:"sandbox_id,omitempty"`   // the sandbox's ID
 	LegacySandboxID string `json:"sandboxID,omitempty"`    // legacy name of SandboxID
-	Timeout         int64  `json:"timeout" api:"required"` // seconds; -1 means none, and 0 expires immediately
+	Timeout         int64  `json:"timeout" api:"required"` // seconds; -1 means none; 0 pauses it now, and needs OnTimeoutPause
 	OnTimeout       string `json:"on_timeout,omitempty"`   // OnTimeoutKill or OnTimeoutPause; empty means unchanged
 	AutoResume      *bool  `json:"auto_resume,omitempty"`  // resume the paused sandbox when traffic arrives; nil means unchanged
 }
 
 // Seconds rounds d to seconds for a timeout field. A positive d becomes at least
-// 1, because 0 expires immediately. A negative d becomes -1, which means no timeout.
+// 1, because 0 is no timeout that a sandbox can have. A negative d becomes -1, which means no timeout.
 func Seconds(d time.Duration) int64 {
 	if d <= 0 {
 		return max(int64(d), -1)

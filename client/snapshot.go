@@ -134,6 +134,8 @@ type CloneRequest struct {
 	OnTimeout   string `json:"on_timeout,omitempty"`    // OnTimeoutKill or OnTimeoutPause; empty means the sandbox's current action
 	AutoResume  *bool  `json:"auto_resume,omitempty"`   // resume a paused copy when traffic arrives; nil means the sandbox's current setting
 	IdlePauseMS int64  `json:"idle_pause_ms,omitempty"` // idle pause of the copies, at least 100; -1 means none, and 0 the sandbox's
+	// PausedRetention is as in a create. The copies do not inherit the sandbox's.
+	PausedRetention int64 `json:"paused_retention,omitempty"`
 }
 
 // CloneSandbox creates sandboxes from the current state of another.

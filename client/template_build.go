@@ -21,7 +21,7 @@ type BuildRequest struct {
 	InstanceType      string             `json:"instance_type,omitempty"`                     // the host type, such as "cubebox"
 	Driver            string             `json:"driver,omitempty"`                            // the runtime: runsc, oci or microvm
 	WritableLayerSize string             `json:"writable_layer_size,omitempty"`               // each sandbox's disk space, such as "10Gi"; a bare number means Gi
-	ExposedPorts      []int              `json:"exposed_ports,omitempty"`                     // ports that the proxy may reach; default: those of EXPOSE
+	ExposedPorts      []int              `json:"exposed_ports,omitempty"`                     // ports that the proxy may reach; EXPOSE opens none
 	DistributionScope []string           `json:"distribution_scope,omitempty" max:"10000"`    // limits the template to these hosts, by ID or address
 	Distribution      string             `json:"distribution,omitempty"`                      // DistributionEager, the default, DistributionOnDemand or DistributionAuto
 	Overrides         *ContainerOverride `json:"container_overrides,omitempty"`               // the start command, size and other settings of the template's sandboxes

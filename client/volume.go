@@ -54,6 +54,8 @@ type Downloads struct {
 	// Live lists the domains that are reached as usual and never stored, such as a model's. A domain with an injection
 	// rule is always live.
 	Live []string `json:"live,omitempty" max:"256"`
+	// InternetByDefault allows all domains, unless the request or the template sets internet access or has an allow list.
+	InternetByDefault bool `json:"internet_by_default,omitempty"`
 }
 
 // VolumeCreateRequest creates a volume.

@@ -35,7 +35,7 @@ func (r *rig) buildInterpreter(ctx context.Context) (kind string) {
 // measureInterpreter times a create and a first cell, with and without the template's checkpoint.
 func measureInterpreter(ctx context.Context, r *rig) {
 	kind := r.buildInterpreter(ctx)
-	usual := client.SandboxCreateRequest{TemplateID: interpreter, Secure: new(false)}
+	usual := client.SandboxCreateRequest{TemplateID: interpreter, Ports: []int32{49999}, Secure: new(false)}
 	cold := usual
 	cold.Envs = map[string]string{"PADDOCK_CHECKPOINT": ""}
 	r.await(ctx, "a create from the checkpoint", func() bool { return r.firstCell(ctx, usual, new(samples)) })

@@ -18,8 +18,9 @@ type Changes struct {
 	FilesChanged int           `json:"filesChanged"`
 	Insertions   int           `json:"insertions"`
 	Deletions    int           `json:"deletions"`
-	Files        []ChangedFile `json:"files"`             // the first ones, if there are many
-	Warning      string        `json:"warning,omitempty"` // describes work that could not be saved
+	Files        []ChangedFile `json:"files"`                // the first ones, if there are many
+	Warning      string        `json:"warning,omitempty"`    // describes work that could not be saved
+	Incomplete   bool          `json:"incomplete,omitempty"` // the checkout had files that the Revision lacks
 	// OtherRefs names the first 20 pieces of work outside the branch, such as heads/topic or stash/0.
 	OtherRefs     []string `json:"otherRefs,omitempty"`
 	OtherRefCount int      `json:"otherRefCount,omitempty"`

@@ -49,6 +49,7 @@ type Client struct {
 	onRetry   func(error)
 	reached   atomic.Bool // the server has answered at least once
 	proxyURL  string
+	insecure  bool
 }
 
 // New returns a client for the cloud role at address, which is a URL such as
@@ -65,7 +66,7 @@ func New(address, credential, tenant string, options ...Option) *Client {
 	for _, apply := range options {
 		apply(c)
 	}
-	c.caller.HTTP = clientproxy.Through(c.caller.HTTP, c.proxyURL)
+	c.caller.HTTP = clientproxy.ForKey(c.caller.HTTP, address, c.proxyURL, c.insecure)
 	return c
 }
 
@@ -86,6 +87,9 @@ func WithTLSConfig(config *tls.Config) Option {
 
 // WithProxy sends all requests through the HTTP proxy at proxyURL, as client.WithProxy does.
 func WithProxy(proxyURL string) Option { return func(c *Client) { c.proxyURL = proxyURL } }
+
+// WithInsecureHTTP lets the client send its credential without TLS, as client.WithInsecureHTTP does.
+func WithInsecureHTTP() Option { return func(c *Client) { c.insecure = true } }
 
 // WithRetryTime sets how long a call is retried while the server is unavailable.
 // The default is 30 seconds, and zero disables retries. If the client has never

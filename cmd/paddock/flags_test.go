@@ -52,10 +52,9 @@ func TestFlagsReachTheMasterAsTyped(t *testing.T) {
 		{args: create("--env", `J={"a":"b=c"}`), sent: `{"J":"{\"a\":\"b=c\"}"}`},
 		{args: create("--env", "A=1,2", "--env", "B=x=y,z"), sent: `{"A":"1,2","B":"x=y,z"}`},
 		{args: create("--env", "A=a=1\nb=2\r\n"), sent: `{"A":"a=1\nb=2\r\n"}`},
-		{args: create("--env", "OPTS=-Da=1,b=2"), sent: `{"OPTS":"-Da=1","b":"2"}`, warning: "split at its commas into OPTS, b"},
-		{args: create("--env", `"A=1,2",B=3`), sent: `{"A":"1,2","B":"3"}`, warning: "into A, B"},
+		{args: create("--env", "OPTS=-Da=1,b=2"), sent: `{"OPTS":"-Da=1,b=2"}`},
 		{args: create("--env", "A=0", "-e", "A=-Da=1,b=2", "-e", "E="), sent: `{"A":"-Da=1,b=2","E":""}`},
-		{args: create("--label", "a=b, c=d"), sent: `{"a":"b","c":"d"}`, warning: "-l NAME=VALUE"},
+		{args: create("--label", "a=b, c=d"), sent: `{"a":"b, c=d"}`},
 		{args: []string{"sandbox", "update", "s", "-l", "a=b,c=d"}, sent: `{"a":"b,c=d"}`},
 		{args: []string{"sandbox", "exec", "s", "-e", `A="1",b=2`, "--timeout", "1d", "--", "x"}, sent: `{"A":"\"1\",b=2"},"timeout_ms":86400000`},
 		{args: build("-e", "A=1,b=2"), sent: `[{"key":"A","value":"1,b=2"}]`},
@@ -87,7 +86,7 @@ func TestFlagsReachTheMasterAsTyped(t *testing.T) {
 // No sandbox has two values for one label, and the last value alone would select sandboxes that the user did not mean.
 func TestSelectorsRejectALabelWithTwoValues(t *testing.T) {
 	for _, command := range []string{"delete", "list"} {
-		for _, flags := range [][]string{{"-l", "k=a", "-l", "k=b"}, {"--label", "k=a,k=b"}, {"--label", "k=a", "-l", "k="}} {
+		for _, flags := range [][]string{{"-l", "k=a", "-l", "k=b"}, {"--label", "k=a", "-l", "k="}} {
 			x := against(t, http.StatusOK, anySuccess, "", append([]string{"sandbox", command}, flags...)...)
 			if x.code != 2 || x.sent != "" || !strings.Contains(x.stderr, "twice") {
 				t.Errorf("%s %q: %+v", command, flags, x)

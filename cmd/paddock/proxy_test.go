@@ -23,6 +23,7 @@ func (u *up) testClientProxy(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("PADDOCK_CLIENT_PROXY", proxy.URL)
 	t.Setenv("PADDOCK_CA_FILE", certificate.File)
+	t.Setenv("PADDOCK_INSECURE_HTTP", "true")
 	for _, c := range []struct{ stdin, line, want string }{
 		{u.apiKey, "login --key-stdin http://" + strings.Replace(u.master, "127.0.0.1", service.ProxiedHost, 1), "logged in"},
 		{"", "run list -o json", "["},

@@ -78,7 +78,7 @@ func (u *up) testSandboxRun(t *testing.T) {
 		p.exit(141)
 		u.wantDeleted(t)
 	})
-	t.Run("copies that inherit the timeout get a warning", u.testShortLivedCopies)
+	t.Run("copies do not inherit the timeout", u.testShortLivedCopies)
 	t.Run("a killed client", func(t *testing.T) {
 		t.Parallel()
 		p := u.startRun(t, "box", "--", "sh", "-c", forever)
@@ -124,15 +124,14 @@ func (u *up) testShortLivedCopies(t *testing.T) {
 	id := u.sandboxOf(t).SandboxID
 	snapshot := u.succeed(t, "sandbox", "snapshot", id, "--memory=false")
 	for _, command := range []string{"create " + snapshot, "create --count 2 " + snapshot, "clone --memory=false " + id} {
-		for flags, warnings := range map[string]int{"": 1, "--timeout never": 0, "--timeout 3m": 0, "--on-timeout pause": 0} {
-			code, ids, errs := u.run("", strings.Fields("sandbox "+command+" "+flags)...)
-			if code != 0 {
-				t.Fatalf("%s %s: %s", command, flags, errs)
+		for flags, want := range map[string]int64{"": -1, "--timeout 3m": 180} {
+			ids := strings.Fields(u.succeed(t, strings.Fields("sandbox "+command+" "+flags)...))
+			copied, err := u.api.GetSandbox(t.Context(), ids[0])
+			check(t, err)
+			if copied.Timeout != want {
+				t.Errorf("%s %s: the timeout is %d", command, flags, copied.Timeout)
 			}
-			if strings.Count(errs, "deleted after 3m0s without use") != warnings {
-				t.Errorf("%s %s must print %d warnings: %q", command, flags, warnings, errs)
-			}
-			u.succeed(t, strings.Fields("sandbox delete "+ids)...)
+			u.succeed(t, append([]string{"sandbox", "delete"}, ids...)...)
 		}
 	}
 	check(t, p.in.Close())

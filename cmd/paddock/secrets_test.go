@@ -42,7 +42,7 @@ func TestSecretCommands(t *testing.T) {
 		{args: "sandbox update " + someSandbox + " --add-allow-out a.example,c.example", response: `{` + sandbox + `}`, sent: `{"allowOut":["a.example","192.0.2.0/24","c.example"],` + rest + `}`},
 		{args: "sandbox update " + someSandbox + " --add-allow-out c.example", response: anySuccess, sent: `{"allowOut":["c.example"]}`},
 		{args: "sandbox update " + someSandbox + " --add-allow-out c.example --deny-out d.example", code: 2, printed: "one or the other"},
-		{args: "sandbox update s --allow-out c.example", response: `{` + sandbox + `}`, sent: `{"allowOut":["c.example"]}`, printed: "drops --inject 'a.example:K=${secrets.k}'"},
+		{args: "sandbox update s --allow-out c.example", response: `{` + sandbox + `}`, sent: `{"allowOut":["c.example"],"denyOut":["d.example"]}`, printed: "drops --inject 'a.example:K=${secrets.k}'"},
 	} {
 		x := against(t, http.StatusOK, c.response, c.stdin, strings.Fields(c.args)...)
 		out := x.stdout + x.stderr

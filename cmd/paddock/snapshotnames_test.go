@@ -56,11 +56,7 @@ func (u *up) testSnapshotNames(t *testing.T) {
 	u.wantFailure(t, "sandbox create box --request-id by-name -v data:/data", "submission_conflict")
 	u.wantFailure(t, "tpl commit before", "sandbox_not_found")
 
-	// A template keeps its name.
-	code, _, errs := u.run("", "sandbox", "snapshot", dev, "--name", "box")
-	if code != 0 || !strings.Contains(errs, "also names a template") {
-		t.Errorf("status %d: %s", code, errs)
-	}
-	u.wantFailure(t, "sandbox run box -- cat /tmp/saved", "/tmp/saved")
+	do("sandbox snapshot " + dev + " --name box")
+	u.wantFailure(t, "sandbox run box -- cat /tmp/saved", "names both")
 	do("snapshot delete box")
 }

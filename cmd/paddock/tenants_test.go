@@ -33,7 +33,7 @@ func (u *up) succeed(t *testing.T, args ...string) string {
 
 func (u *up) testRotation(t *testing.T) {
 	ctx := t.Context()
-	made, err := u.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "box", Network: &client.NetworkConfig{AllowPublicTraffic: new(false)}})
+	made, err := u.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "box", Ports: []int32{8080}, Network: &client.NetworkConfig{AllowPublicTraffic: new(false)}})
 	check(t, err)
 	id := made.SandboxID
 	defer u.succeed(t, "sandbox", "delete", id)

@@ -152,11 +152,11 @@ groups:
           description: The master's log names it.
 
       - alert: PaddockTimeoutPausesFailing
-        expr: sum by (code) (increase(paddock_timeout_pause_failures_total[1h])) > 2
+        expr: sum by (code) (increase(paddock_timeout_pause_failures_total[2h])) > 2
         labels: {severity: warning}
         annotations:
           summary: "Sandboxes that timed out cannot be paused ({{ $labels.code }})."
-          description: They are deleted after master.pause_attempts failures. The master's log names each host.
+          description: They keep running until a pause succeeds or someone deletes them. The master's log names each one.
 
       - alert: PaddockNetworkRulesLost
         expr: paddock_network_rules_lost_total > paddock_network_rules_restored_total

@@ -143,7 +143,7 @@ var (
 	CommandNotFound      = code("command_not_found", ClassNotFound, 0, "the command does not exist in the sandbox", "check the name; commands are looked up in the image's PATH")
 	CommandLost          = code("command_lost", ClassConflict, 0, "the connection to a command was lost, and the command cannot be reattached: its grace period is over, or its sandbox was rolled back or restarted", "the command was not run again; check its effects before you repeat it")
 	OutputLost           = code("output_lost", ClassConflict, 0, "a command wrote more than the sandbox keeps while no client was attached", "if the command must survive long disconnects, send its output to a file")
-	FileNotFound         = code("file_not_found", ClassNotFound, 0, "the file does not exist in the sandbox", "check the path; a relative one starts at the user's home directory, not at the working directory")
+	FileNotFound         = code("file_not_found", ClassNotFound, 0, "the file does not exist in the sandbox", "check the path; a relative one starts at the working directory, and ~ is the user's home")
 	FileIsDirectory      = code("file_is_directory", ClassInvalid, 0, "the path is a directory", "specify a file")
 	ArchiveRefused       = code("archive_refused", ClassInvalid, 0, "the archive is corrupt, is too large, or has an entry outside the target directory", "remove the entry that the message names, or create the archive again")
 	SandboxDiskFull      = code("sandbox_disk_full", ClassConflict, 0, "the sandbox's writable layer is full, or its files have used up its memory", "delete files in the sandbox, or create the template with a larger --writable-layer-size or --memory")

@@ -1,6 +1,7 @@
 package master_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -137,7 +138,7 @@ func TestHowATemplateIsMerged(t *testing.T) {
 		TemplateID: "base", Annotations: map[string]string{"team": "request", "com.netid": "request", "mine": "r", client.AnnotationPorts: "80:443"},
 		Network: &client.NetworkConfig{AllowInternetAccess: &no, AllowOut: []string{"2.2.2.2/32"}, DenyOut: []string{"8.8.8.8/32"}},
 		Containers: []client.Container{{
-			Resources: &client.ResourceSpec{CPU: "1", Mem: "256Mi"}, Envs: []client.KeyValue{{Key: "A", Value: "request"}}, WorkingDir: "/request",
+			Resources: &client.ResourceSpec{Mem: "256Mi"}, Envs: []client.KeyValue{{Key: "A", Value: "request"}}, WorkingDir: "/request",
 			DNS: &client.DNSConfig{Searches: []string{"request"}}, RLimit: &client.RLimit{NoFile: 200},
 		}},
 	}
@@ -162,7 +163,7 @@ func TestHowATemplateIsMerged(t *testing.T) {
 			t.Errorf("%s is %q, want %q", what, got[0], got[1])
 		}
 	}
-	if c.RLimit.NoFile != 200 || *m.Network.AllowInternetAccess || len(m.Network.AllowOut) != 2 || len(m.Network.DenyOut) != 2 {
+	if c.RLimit.NoFile != 200 || *m.Network.AllowInternetAccess || !slices.Equal(m.Network.AllowOut, []string{"2.2.2.2/32"}) || len(m.Network.DenyOut) != 2 {
 		t.Errorf("limit %d, network %+v", c.RLimit.NoFile, m.Network)
 	}
 	// What the request leaves out is the template's.

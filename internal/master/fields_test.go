@@ -108,6 +108,8 @@ func TestNoFieldIsIgnored(t *testing.T) {
 		overrides(`"envs": [{"key": "A", "value": "` + strings.Repeat("x", 128<<10) + `"}]`):     bad,
 		overrides(`"args": ["` + strings.Repeat(strings.Repeat("x", 100<<10)+`", "`, 11) + `"]`): bad,
 		overrides(`"resources": {"cpu": "1", "limit": {"cpu": "2"}}`):                            unsupported,
+		overrides(`"comand": []`):                                                                bad,
+		`"exposed_port": [80]`:                                                                   bad,
 	} {
 		var e client.Envelope
 		status := r.post(roleapi.PathFromImage, build(more), &e)
@@ -119,14 +121,9 @@ func TestNoFieldIsIgnored(t *testing.T) {
 		t.Errorf("%d builds: a refusal leaves nothing", n)
 	}
 	var a client.JobResponse
-	r.post(roleapi.PathFromImage, build(`"display_name": "older", "enable_ivshmem": false, "backend": "xfs", "network_type": "tap", "wait": true, "exposed_port": [80],`+overrides(`"comand": []`)), &a)
-	if a.Job == nil || a.Job.Alias != "older" || len(a.Warnings) != 3 {
+	r.post(roleapi.PathFromImage, build(`"display_name": "older", "enable_ivshmem": false, "backend": "xfs", "network_type": "tap", "wait": true`), &a)
+	if a.Job == nil || a.Job.Alias != "older" || len(a.Warnings) != 1 || !strings.Contains(a.Warnings[0], "wait") {
 		t.Fatalf("%+v", a)
-	}
-	for i, field := range []string{"container_overrides.comand", "exposed_port", "wait"} {
-		if !strings.Contains(a.Warnings[i], field) {
-			t.Errorf("warning %d is %q, of %s", i, a.Warnings[i], field)
-		}
 	}
 	r.ended(a.Job.JobID)
 	if d, err := r.api.GetTemplate(t.Context(), "older"); err != nil || d.DisplayName != "older" {
@@ -220,8 +217,8 @@ func TestFieldsReachTheHost(t *testing.T) {
 		}
 	}
 	var p client.PreviewResponse
-	r.post(roleapi.PathSandboxPreview, `{"template_id": "base", "label": {}, "labels": {"x": "y"}}`, &p)
-	if len(p.Warnings) != 1 || p.MergedRequest == nil || p.MergedRequest.Annotations["team"] != "a" || p.MergedRequest.Labels["x"] != "y" || *p.MergedRequest.Network.AllowInternetAccess != true || p.APIRequest.Network != nil {
+	r.post(roleapi.PathSandboxPreview, `{"template_id": "base", "labels": {"x": "y"}}`, &p)
+	if p.MergedRequest == nil || p.MergedRequest.Annotations["team"] != "a" || p.MergedRequest.Labels["x"] != "y" || *p.MergedRequest.Network.AllowInternetAccess != true || p.APIRequest.Network != nil {
 		t.Errorf("%+v", p)
 	}
 }
@@ -265,7 +262,7 @@ func TestATemplateOfAnArtifact(t *testing.T) {
 		s, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "whole", Labels: map[string]string{"tier": "iron", "x": "y"}})
 		must(t, err)
 		got := slices.Concat(hosts[0].orders(), hosts[1].orders())[0]
-		if got.GetWritableBytes() != 128<<20 || !got.GetEgress().GetInternet() || got.GetEnvs()["A"] != "1" || !slices.Equal(got.GetCommand(), []string{"run"}) || !slices.Equal(got.GetExposedPorts(), []int32{443, 8080}) || got.GetMetadata()["tier"] != "gold" || got.GetMetadata()["x"] != "y" {
+		if got.GetWritableBytes() != 128<<20 || !got.GetEgress().GetInternet() || got.GetEnvs()["A"] != "1" || !slices.Equal(got.GetCommand(), []string{"run"}) || !slices.Equal(got.GetExposedPorts(), []int32{443, 8080}) || got.GetMetadata()["tier"] != "iron" || got.GetMetadata()["x"] != "y" {
 			t.Errorf("the host got %v", got)
 		}
 		must(t, r.api.DeleteSandbox(t.Context(), s.SandboxID))

@@ -238,7 +238,7 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
 		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
-		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Backlog: m.backlog, Deletion: onHosts,
+		TransitionTimeout: c.Master.TransitionTimeout, Backlog: m.backlog, Deletion: onHosts,
 		Copies: m.copies, Holders: m.holders, Integrity: m.integrity, Moves: m.moves,
 	})
 	m.keys.Archive = m.copies.Transfer

@@ -59,8 +59,7 @@ func TestAnOutageIsNotIdleTime(t *testing.T) {
 					return string(s.ID) == idle && s.State == sandbox.Running && !s.ExpiresAt.Before(s.CreatedAt.Add(time.Hour))
 				})
 			})
-			_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: idle}) // the host's return does not undo this
-			must(t, err)
+			r.timeOut(idle) // the host's return does not undo this
 			r.stands(idle, "TERMINATED")
 		}
 	})

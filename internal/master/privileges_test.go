@@ -24,13 +24,13 @@ func TestPrivilegesReachTheHost(t *testing.T) {
 	})
 	asks := func(name string) client.SandboxCreateRequest {
 		return client.SandboxCreateRequest{TemplateID: name, Containers: []client.Container{{
-			Security:     &client.SecurityContext{ReadonlyRootfs: true, RunAsUsername: "app"},
+			Security:     &client.SecurityContext{ReadonlyRootfs: true, RunAsUsername: map[string]string{"box": "app"}[name]},
 			VolumeMounts: []client.VolumeMount{{ContainerPath: "/data/", HostPath: "/srv/mine"}},
 		}}}
 	}
 	for name, want := range map[string]*hostpb.CreateSandboxRequest{
 		"strict": {
-			User: "1000", Privileges: &hostpb.Privileges{NoNewPrivs: true, SetCapabilities: true, Capabilities: []string{"CAP_NET_ADMIN"}},
+			User: "1000", Privileges: &hostpb.Privileges{NoNewPrivs: true, ReadOnlyRoot: true, SetCapabilities: true, Capabilities: []string{"CAP_NET_ADMIN"}},
 			Mounts: []*hostpb.HostMount{{Source: "/srv/mine", Target: "/data"}, {Source: "/srv/more", Target: "/more"}},
 		},
 		"box": {User: "app", Privileges: &hostpb.Privileges{ReadOnlyRoot: true}, Mounts: []*hostpb.HostMount{{Source: "/srv/mine", Target: "/data"}}},

@@ -20,9 +20,13 @@ func (r *rig) suspension() (s installdb.Suspension) {
 	return s
 }
 
+// timeOut sets the shortest timeout that the sandbox can have.
 func (r *rig) timeOut(id string) {
-	_, err := r.api.SetSandboxTimeout(r.t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 0})
-	must(r.t, err)
+	q := client.TimeoutRequest{SandboxID: id}
+	if r.info(id).OnTimeout != client.OnTimeoutPause {
+		q.Timeout = 1
+	}
+	must(r.t, errOf(r.api.SetSandboxTimeout(r.t.Context(), q)))
 }
 
 func TestSandboxesFromAfterARewindExpire(t *testing.T) {

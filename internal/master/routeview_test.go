@@ -39,7 +39,7 @@ func TestProxiesHearOfRoutes(t *testing.T) {
 		hears(begin.Feed, id)
 		route, err := h.tell.Route(t.Context(), id)
 		must(t, err)
-		if route.Status != "RUNNING" || route.HostID != string(h.id) || route.HostIP != "127.0.0.1" || route.SandboxIP != "10.0.0.2" || route.Generation != 1 || !route.AutoResume || len(route.Ports) != 0 {
+		if route.Status != "RUNNING" || route.HostID != string(h.id) || route.HostIP != "127.0.0.1" || route.SandboxIP != "10.0.0.2" || route.Generation != 1 || !route.AutoResume || !slices.Equal(route.Ports, []int32{49983}) {
 			t.Errorf("route: %+v", route)
 		}
 		other := newFace(t)

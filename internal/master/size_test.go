@@ -3,7 +3,6 @@ package master_test
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 
@@ -43,23 +42,18 @@ func TestSizeFollowsTemplateAndSnapshot(t *testing.T) {
 	refused(t, r.createError(client.SandboxCreateRequest{TemplateID: "sized", Containers: sized("", "1025Mi")}), fault.InvalidInput)
 
 	q := client.SandboxCreateRequest{TemplateID: "sized", Containers: sized("1", "384Mi")}
-	created, err := r.api.CreateSandbox(ctx, q)
-	must(t, err)
-	batch, err := r.api.CreateSandboxes(ctx, client.SandboxBatchRequest{SandboxCreateRequest: q, Count: 2})
-	must(t, err)
-	for _, warnings := range [][]string{created.Warnings, batch.Warnings} {
-		if len(warnings) != 1 || !strings.HasPrefix(warnings[0], "cpu 1 has no effect") || !strings.HasSuffix(warnings[0], "--max-cpu") {
-			t.Errorf("warnings: %q", warnings)
-		}
-	}
-	id := created.SandboxID
+	refused(t, r.createError(q), fault.InvalidInput)
+	refused(t, errOf(r.api.CreateSandboxes(ctx, client.SandboxBatchRequest{SandboxCreateRequest: q, Count: 2})), fault.InvalidInput)
+	q.Containers[0].Resources.DefaultCPU = true
+	id := r.mustCreate(q)
 	r.wantSize(id, "2000m 384Mi")
 
 	refused(t, resizeTo(t, r.api, id, "", "2Gi"), fault.InvalidInput)
 	must(t, resizeTo(t, r.api, id, "3", "768Mi"))
 	snapshot := r.snapshot(id).SnapshotID
 	r.wantSize(r.mustCreate(client.SandboxCreateRequest{SnapshotID: snapshot}), "3000m 768Mi")
-	r.wantSize(r.mustCreate(client.SandboxCreateRequest{SnapshotID: snapshot, Containers: sized("1", "1Gi")}), "3000m 1024Mi")
+	refused(t, r.createError(client.SandboxCreateRequest{SnapshotID: snapshot, Containers: sized("1", "1Gi")}), fault.InvalidInput)
+	r.wantSize(r.mustCreate(client.SandboxCreateRequest{SnapshotID: snapshot, Containers: sized("", "1Gi")}), "3000m 1024Mi")
 
 	build := func(maximum string) error {
 		return errOf(r.api.CreateTemplateFromImage(ctx, client.FromImageRequest{

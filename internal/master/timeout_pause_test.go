@@ -14,22 +14,13 @@ import (
 	"github.com/paddock-dev/paddock/test/testkit"
 )
 
-func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
+func TestAFailingPauseOnTimeoutNeverDeletes(t *testing.T) {
 	t.Parallel()
-	r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts = 2 })
+	r, h := lively(t, sqlite(t))
 	for _, c := range []struct {
-		name     string
 		code     *fault.Code
 		failures int64
-		status   string
-	}{
-		{"the last attempt keeps files only", fault.PauseFailed, 1, "PAUSED"},
-		{"then it is deleted", fault.PauseFailed, 2, "TERMINATED"},
-		{"but not for its host's full disk", fault.DiskFull, 3, "PAUSED"},
-		{"nor for a failed one", fault.DiskFailed, 3, "PAUSED"},
-		{"nor for its containers", fault.NestedNetworks, 3, "PAUSED"},
-		{"nor for a lost answer, which may have said so", fault.HostUnreachable, 3, "PAUSED"},
-	} {
+	}{{fault.PauseFailed, 6}, {fault.DiskFull, 3}, {fault.DiskFailed, 3}, {fault.NestedNetworks, 3}, {fault.HostUnreachable, 3}} {
 		id := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "pause" })
 		h.set(func(h *fakeHost) {
 			h.before = on("pause", func() error {
@@ -49,19 +40,16 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 		_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 0})
 		must(t, err)
 		var got client.Sandbox
-		testkit.Eventually(t, c.name, func() bool { got = r.info(id); return got.Status == "PAUSED" || got.Status == "TERMINATED" })
-		if got.Status != c.status || got.Memory {
-			t.Errorf("%s: it is %s, memory %t", c.name, got.Status, got.Memory)
-		}
-		if c.status == "TERMINATED" && (!strings.HasPrefix(got.Reason, "timeout: ") || !strings.Contains(got.Reason, "too large")) {
-			t.Errorf("%s: reason %q", c.name, got.Reason)
+		testkit.Eventually(t, c.code.Name, func() bool { got = r.info(id); return got.Status == "PAUSED" || got.Status == "TERMINATED" })
+		if got.Status != "PAUSED" {
+			t.Errorf("%s: it is %s: %s", c.code.Name, got.Status, got.Reason)
 		}
 	}
 }
 
 func TestARequestedPauseThatFailsOnlySaysSo(t *testing.T) {
 	t.Parallel()
-	r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts = 1 })
+	r, h := lively(t, sqlite(t))
 	id := r.live()
 	h.set(func(h *fakeHost) {
 		h.before = on("pause", func() error { return fault.New(fault.PauseFailed, "too large") })
@@ -80,7 +68,7 @@ func TestAnUnansweredPauseBacksOffAndIsReported(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			// The loops run often enough that only the backoff can explain a long gap.
-			r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts, c.Master.SweepInterval = 1, 100*time.Millisecond })
+			r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.SweepInterval = 100 * time.Millisecond })
 			id := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "pause" })
 			var calls []time.Time
 			h.set(func(h *fakeHost) {

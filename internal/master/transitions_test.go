@@ -255,13 +255,12 @@ func TestTimeoutsDoWhatTheySay(t *testing.T) {
 		t.Errorf("paused by its user it ends at %q, with a timeout of %d", got.EndAt, got.Timeout)
 	}
 	_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: user, Timeout: 0})
-	must(t, err)
+	refused(t, err, fault.InvalidInput)
+	r.timeOut(user)
 
 	killed, paused := r.live(), r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout, q.AutoResume = "pause", true })
-	for _, id := range []string{killed, paused} {
-		_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 0})
-		must(t, err)
-	}
+	r.timeOut(killed)
+	r.timeOut(paused)
 	if got := r.stands(killed, "TERMINATED"); got.Reason != "timeout" {
 		t.Errorf("it ended because of %q", got.Reason)
 	}

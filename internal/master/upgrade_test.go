@@ -1,6 +1,7 @@
 package master_test
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -73,6 +74,53 @@ func TestFinalizeRefusesWhileAnEarlierReleaseRuns(t *testing.T) {
 	})
 }
 
+// A host of the previous release lets an allowed entry win.
+func TestADenialWithinAnAllowedEntryWaitsForTheFinalize(t *testing.T) {
+	t.Parallel()
+	r, _, id := one(t, sqlite(t))
+	r.update(func(ctx context.Context, tx *store.Tx) error {
+		_, err := tx.Exec(ctx, `UPDATE installation SET finalized_step = 46`)
+		return err
+	})
+	policy := &client.NetworkConfig{AllowOut: []string{"*.example.com"}, DenyOut: []string{"secret.example.com"}}
+	_, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Network: policy})
+	refused(t, err, fault.Unsupported)
+	_, err = r.api.UpdateSandbox(t.Context(), client.SandboxUpdateRequest{SandboxID: id, Network: policy})
+	refused(t, err, fault.Unsupported)
+	policy.DenyOut = []string{"example.org"}
+	_, err = r.api.UpdateSandbox(t.Context(), client.SandboxUpdateRequest{SandboxID: id, Network: policy})
+	must(t, err)
+}
+
+// A master of the previous release ignores a create's security context if the template has one.
+func TestContextsAreMergedOnlyAfterTheFinalize(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		r, _, _ := one(t, dsn)
+		r.template(alias("with-user"), func(q *client.FromImageRequest) {
+			q.Overrides = &client.ContainerOverride{Security: &client.SecurityContext{RunAsUsername: "app"}}
+		})
+		create := func(name string) error {
+			_, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{
+				TemplateID: "with-user", Name: name, Reuse: true, Containers: []client.Container{{Security: &client.SecurityContext{ReadonlyRootfs: true}}},
+			})
+			return err
+		}
+		must(t, create("earlier")) // Its row is the same as one of the previous release.
+		r.update(func(ctx context.Context, tx *store.Tx) error {
+			_, err := tx.Exec(ctx, `UPDATE installation SET finalized_step = 46`)
+			return err
+		})
+		refused(t, create("later"), fault.Unsupported)
+		_, err := r.api.FinalizeUpgrade(t.Context())
+		must(t, err)
+		must(t, create("later"))
+		_, err = r.api.FinalizeUpgrade(t.Context())
+		must(t, cmp.Or(err, create("later")))
+		refused(t, create("earlier"), fault.StateConflict)
+	})
+}
+
 func TestUnknownSecurityFieldsAreRefused(t *testing.T) {
 	t.Parallel()
 	r, h, id := one(t, sqlite(t))
@@ -106,7 +154,7 @@ func TestUnknownSecurityFieldsAreRefused(t *testing.T) {
 	// CubeSandbox's clients send fields of their own beside these objects.
 	var created client.SandboxResponse
 	r.post(roleapi.PathSandbox, create+`"cube_network_config": {"allowOut": []}, "containers": [{"security_context": {}, "host_aliases": []}]}`, &created)
-	if created.SandboxID == "" || len(created.Warnings) != 1 {
+	if created.SandboxID == "" || len(created.Warnings) != 0 {
 		t.Errorf("%+v", created.Envelope)
 	}
 }

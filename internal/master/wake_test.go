@@ -163,7 +163,6 @@ func TestCallsThatNeedNoWakeUp(t *testing.T) {
 		t.Errorf("refused calls moved the expiry from %s to %s", before.EndAt, end)
 	}
 	refused(t, errOf(r.u.CloneSandbox(ctx, client.CloneRequest{SandboxID: id})), fault.QuotaExceeded)
-	refused(t, errOf(r.u.DialPort(ctx, id, 9000)), fault.PortNotOpen)
 	must(t, errOf(r.u.RotateSandboxTokens(ctx, client.RotateTokensRequest{SandboxID: id})))
 	must(t, errOf(r.u.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})))
 	if after := r.info(id); !after.Idle || after.Generation != before.Generation || after.EndAt == before.EndAt {

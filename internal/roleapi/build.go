@@ -69,7 +69,7 @@ func (c *ReportClient) SetBuildNetwork(ctx context.Context, jobID string, r Buil
 // DialBuildGuest connects to the guest of a job's sandbox.
 func (c *ReportClient) DialBuildGuest(ctx context.Context, jobID, sandboxID string) (*client.PortConn, error) {
 	// The master serves the same stream as for port forwarding.
-	return client.New(c.Base, "", client.WithHTTPClient(c.HTTP), client.WithRequestHook(func(r *http.Request) {
+	return client.New(c.Base, "", client.WithInsecureHTTP(), client.WithHTTPClient(c.HTTP), client.WithRequestHook(func(r *http.Request) {
 		r.URL.Path = strings.TrimSuffix(r.URL.Path, PathSandboxForward) + jobPath(PathBuildGuest, jobID)
 		r.Header.Set(c.Header, c.Secret)
 	})).DialPort(ctx, sandboxID, 0)

@@ -77,9 +77,8 @@ type JobReport struct {
 	ImageConfig    *ImageConfig `json:"image_config,omitempty"`    // the image's runtime configuration
 	Reused         bool         `json:"reused,omitempty"`          // an identical artifact already existed
 	Warnings       []string     `json:"warnings,omitempty"`        // parts of the image's configuration that the template does not apply
-	// From a build's EXPOSE and HEALTHCHECK, for a request that has no such setting.
-	ExposedPorts []int         `json:"exposed_ports,omitempty"` // the ports of EXPOSE
-	Probe        *client.Probe `json:"probe,omitempty"`         // the probe of HEALTHCHECK
+	// From a build's HEALTHCHECK, for a request that has no such setting.
+	Probe *client.Probe `json:"probe,omitempty"` // the probe of HEALTHCHECK
 }
 
 // CenterStopped begins the error message of a build that a shutdown canceled. The Python SDK looks for these words.

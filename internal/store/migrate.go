@@ -67,6 +67,17 @@ func migrationsOf(dialect string) []migration {
 	return list
 }
 
+// RepeatStep runs a migration again. That migration may only change rows.
+func (tx *Tx) RepeatStep(ctx context.Context, step int) error {
+	_, statements, _ := strings.Cut(migrationsOf(tx.d.name)[step-1].text, "-- +goose Up\n")
+	for statement := range strings.SplitSeq(strings.TrimSuffix(statements, ";\n"), ";\n") {
+		if _, err := tx.Exec(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // migrate brings the schema up to date. Migrations are idempotent, because MySQL commits each statement
 // immediately. The schema_step table records their checksums, which goose does not. A lock serializes
 // processes that start together.

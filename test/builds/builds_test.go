@@ -157,8 +157,8 @@ func testSettings(t *testing.T, r rig) {
 	r.expect(o, "cat /tmp/up", "cmd\n")
 	d, err := r.api.GetTemplateWithRequest(t.Context(), o.TemplateID)
 	r.check(err)
-	if text, _ := json.Marshal(d); !bytes.Contains(text, []byte(`"exposed_ports":[8080]`)) || o.sandboxes() != 0 {
-		t.Errorf("want port 8080 exposed, without a build sandbox: %s\n%s", text, o.log)
+	if text, _ := json.Marshal(d); bytes.Contains(text, []byte(`"exposed_ports"`)) || o.sandboxes() != 0 {
+		t.Errorf("want no exposed port and no build sandbox: %s\n%s", text, o.log)
 	}
 	if again := r.submit(req); again.JobID != o.JobID {
 		t.Errorf("a repeated request made job %s, not %s", again.JobID, o.JobID)

@@ -282,7 +282,6 @@ func (w *world) refuseWhileIdle() {
 	s, t, stranger := w.asleep(w.pick(idlePause)), w.tenant, without(w.tenants, w.tenant)[0]
 	calls := []call{
 		{what: "use a closed port through the proxy", do: func() error { return errOf(w.callProxy(s, closedPort, http.StatusForbidden)) }},
-		{what: "forward a closed port", refusal: "port_not_open", do: func() error { return errOf(t.DialPort(w.ctx, s.id, closedPort)) }},
 		{what: "enter as another tenant", refusal: "sandbox_not_found", do: func() error { return errOf(execute(w.ctx, stranger.Client, s.id, "", "true")) }},
 		{what: "shrink", refusal: "unsupported", do: func() error {
 			return errOf(t.ResizeSandbox(w.ctx, client.SandboxResizeRequest{SandboxID: s.id, Mem: "100Mi"}))

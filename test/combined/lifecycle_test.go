@@ -79,7 +79,7 @@ func (w *world) expire() {
 	s := w.unpaused(w.pick())
 	if s.onTimeout, s.autoResume = w.timeoutAction(); s.onTimeout == client.OnTimeoutKill {
 		announced := w.expectEvent(s, "terminated", "timeout")
-		w.setTimeout(s, 0)
+		w.setTimeout(s, 1)
 		w.sandboxes = without(w.sandboxes, s)
 		announced()
 		return
@@ -143,6 +143,9 @@ func (w *world) update() {
 	case 1:
 		if s.extraPort, r.Ports = !s.extraPort, &[]int32{webPort}; s.extraPort {
 			r.Ports = &[]int32{webPort, extraPort}
+		}
+		if s.extraPort && s.e2b == nil && w.oneIn(2) { // One of E2B's sandboxes may expose all ports, without a list.
+			r.Ports, r.AddPort = nil, extraPort
 		}
 	default:
 		if s.privateNetwork, r.Network = !s.privateNetwork, new(client.NetworkConfig); s.privateNetwork {

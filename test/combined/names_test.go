@@ -17,7 +17,7 @@ func (w *world) find(s *sandbox, ref string) {
 	w.check(unless(found.SandboxID == s.id, "%s stands for %s; want %s", ref, found.SandboxID, s.id))
 }
 
-// reuseName gets a sandbox in any state with a create of other settings, which must not change it.
+// reuseName gets a sandbox in any state with a create of other settings, which must not change it. Another policy is refused.
 func (w *world) reuseName() {
 	s, r := w.pick(withName), w.draw(plainOptions).request
 	w.find(s, s.name)
@@ -26,6 +26,10 @@ func (w *world) reuseName() {
 	w.refused(describe("create", r), "already_exists", func() error { return errOf(s.tenant.CreateSandbox(w.ctx, r)) })
 
 	r.Reuse = true
+	stated := r
+	stated.Network = &client.NetworkConfig{DenyOut: []string{"203.0.113.0/24"}, AllowOut: []string{"198.51.100.0/24"}}
+	w.refused(describe("create", stated), "state_conflict", func() error { return errOf(s.tenant.CreateSandbox(w.ctx, stated)) })
+	r.Network, r.Secure, r.Containers[0].Security, r.Containers[0].DNS = nil, nil, nil, nil
 	var got client.SandboxResponse
 	w.run(call{what: describe("create", r), needs: toWake(s), survivesCrash: true, do: func() (err error) {
 		got, err = s.tenant.CreateSandbox(w.ctx, r)

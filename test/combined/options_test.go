@@ -61,6 +61,7 @@ var plainOptions = []option{
 	{oneIn: 4, apply: func(_ *world, d *draft) {
 		c := d.container()
 		c.Name, c.WorkingDir, c.Envs, c.RLimit = "main", "/tmp", []client.KeyValue{{Key: "B", Value: "2"}}, &client.RLimit{NoFile: 4096}
+		c.Resources.DefaultCPU, c.Resources.DefaultMem = true, true
 		c.Resources.Shm, c.Resources.Limit = "16Mi", &client.ResourceLimit{CPU: c.Resources.CPU, Mem: c.Resources.Mem}
 		c.DNS = &client.DNSConfig{Searches: []string{"example.test"}, Options: []string{"ndots:2"}}
 	}},
@@ -154,6 +155,9 @@ func drawTimeout(w *world, d *draft) {
 	d.timeout = w.longTimeout()
 	d.onTimeout, d.autoResume = w.timeoutAction()
 	d.request.Timeout, d.request.OnTimeout, d.request.AutoResume = new(d.timeout), d.onTimeout, d.autoResume
+	if d.onTimeout == client.OnTimeoutPause && w.rng.IntN(2) == 0 {
+		d.request.PausedRetention = 24 * 60 * 60
+	}
 }
 
 func drawHosts(w *world, d *draft) {

@@ -178,6 +178,9 @@ func (w *world) clone(s *sandbox) {
 		each.timeout = w.longTimeout()
 		each.onTimeout, each.autoResume = w.timeoutAction()
 		r.Timeout, r.OnTimeout, r.AutoResume = new(each.timeout), each.onTimeout, new(each.autoResume)
+		if each.onTimeout == client.OnTimeoutPause {
+			r.PausedRetention = 20_000
+		}
 	}
 	if w.oneIn(3) {
 		r.IdlePauseMS = w.overrideIdlePause(&each.state)

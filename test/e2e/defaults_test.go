@@ -121,11 +121,11 @@ func (c *cluster) checkGuestToken(id, token string) {
 func (c *cluster) checkLoopbackServers(id string) {
 	c.Must("sandbox", "exec", id, "--", "sh", "-c", "busybox httpd -h / -p 127.0.0.1:8001 && busybox httpd -h / -p '[::1]:8002'")
 	for _, port := range []int{8001, 8002} {
-		hint := fmt.Sprintf("sandbox update %s --port %d", id, port)
-		if got := c.viaProxy(id, port, "/f"); !strings.HasPrefix(got, "502 ") || !strings.Contains(got, "loopback only") || !strings.Contains(got, hint) {
+		if got := c.viaProxy(id, port, "/f"); !strings.HasPrefix(got, "403 ") {
 			c.t.Errorf("port %d before it is exposed: %s", port, got)
 		}
 	}
+	c.Must("sandbox", "url", id, "8009")
 	if got := c.viaProxy(id, 8009, "/f"); !strings.HasPrefix(got, "502 ") || strings.Contains(got, "loopback") {
 		c.t.Errorf("a port without a server: %s", got)
 	}

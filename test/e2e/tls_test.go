@@ -102,7 +102,7 @@ func TestSplitRolesUnderTLS(t *testing.T) {
 		t.Errorf("neither host read the artifact from the other: %.200s, %.200s", metrics0, metrics1)
 	}
 	trust.ServerName = ""
-	id := strings.TrimSpace(c.Must("sandbox", "create", "box", "--node", "host1"))
+	id := strings.TrimSpace(c.Must("sandbox", "create", "box", "--node", "host1", "--port", "8080,8081"))
 	if out, errs, code := c.run("in\n", "sandbox", "exec", "-i", id, "--", "cat"); out != "in\n" || code != 0 {
 		t.Errorf("cat: %q, exit %d: %s", out, code, errs)
 	}
@@ -114,7 +114,7 @@ func TestSplitRolesUnderTLS(t *testing.T) {
 		t.Errorf("through the proxy: %d %s", status, body)
 	}
 	// Only the host knows of a server on the sandbox's loopback, so this request takes the tunnel.
-	if status, body := throughProxy("8081"); body != "hello\n" && !strings.Contains(body, "listens on loopback only") {
+	if status, body := throughProxy("8081"); body != "hello\n" {
 		t.Errorf("through the proxy and the host: %d %s", status, body)
 	}
 	var vars map[string]string

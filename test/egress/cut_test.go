@@ -89,6 +89,7 @@ func (s sandbox) cutsCallers(cut func()) {
 	var local string
 	_, err = fmt.Fscan(out, &local)
 	s.Check(err)
+	s.do("url", "7000")
 	downloads := map[string]io.Reader{}
 	for name, address := range map[string]string{"port forward": local, "proxy": s.Getenv("PADDOCK_PROXY_LISTEN")} {
 		s.Eventually("a download through the "+name, func() bool { // the proxy may not know of a resume yet

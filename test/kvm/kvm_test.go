@@ -44,7 +44,7 @@ func TestMicroVMOnKVM(t *testing.T) {
 		machine.AddQEMU(t, root)
 	}
 	if machine.Emulated(t, o) {
-		expectDoctor(t, `recommended driver +runsc`, `note +microvm accelerator +.*emulation`)
+		expectDoctor(t, `recommended driver +runsc`, `driver microvm +.*KVM`)
 		enableKVM(t)
 		expectDoctor(t, `recommended driver +microvm`, `ok +microvm accelerator +KVM`)
 		testLifecycle(t, "microvm", "PADDOCK_MICROVM_ACCEL=kvm")

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import http from 'node:http'
 import { createRequire } from 'node:module'
 import { after, test } from 'node:test'
+import { execFileSync } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 
 const require = createRequire(process.env.MCP_MODULES + '/')
@@ -171,7 +172,7 @@ test('paddock mcp', async (t) => {
       ['run_command', { sandbox_id }],
       ['run_command', { sandbox_id, command: ['ls'] }],
       ['run_command', { sandbox_id, command: 'true', timeout_seconds: 3601 }],
-      ['read_file', { sandbox_id, path: 'relative' }],
+      ['read_file', { sandbox_id, path: '' }],
       ['read_file', { sandbox_id, path: '/etc/passwd', offset: -1 }],
       ['list_files', { sandbox_id, path: '/etc/passwd' }],
       ['list_files', { sandbox_id, path: '/etc/passwd/below' }],
@@ -224,9 +225,15 @@ test('paddock mcp', async (t) => {
     assert.deepEqual(await mcp.ok('delete_sandbox', { sandbox_id: 'notes' }), { sandbox_id: named.sandbox_id })
   })
 
-  await t.test('an idle sandbox is deleted', async () => {
+  await t.test('an idle sandbox is paused for a week, and wakes with its files', async () => {
     const brief = await mcp.ok('create_sandbox', { template: 'base', idle_timeout_seconds: 1 })
-    await eventually(async () => !(await ids(mcp)).includes(brief.sandbox_id))
+    const { sandbox_id } = brief
+    await mcp.ok('write_file', { sandbox_id, path: 'note', content: 'kept' })
+    const info = () => JSON.parse(execFileSync(process.env.MCP_PADDOCK, ['sandbox', 'info', sandbox_id, '-o', 'json']))
+    await eventually(() => info().status === 'PAUSED')
+    assert.equal(Math.round((Date.parse(info().end_at) - Date.now()) / 86_400_000), 7)
+    assert.equal((await mcp.ok('run_command', { sandbox_id, command: 'cat note', timeout_seconds: 150 })).stdout.text, 'kept')
+    await mcp.ok('delete_sandbox', { sandbox_id })
   })
 
   // The Go SDK answers a canceled call, which this client has already forgotten.

@@ -124,7 +124,7 @@ func (r rig) matchesTar(id string, seeds int) {
 		copied[n] = r.tarCopy(at("source", n), at("want", n)+"/a")
 		for side, result := range map[string]cluster.Result{
 			"up":   r.cp(at("source", n), fmt.Sprintf("%s:/trees/up/%d/a", id, n)),
-			"down": r.cp(fmt.Sprintf("%s:/trees/source/%d", id, n), at("down", n)+"/a"),
+			"down": r.cp(fmt.Sprintf("%s:/trees/source/%d", id, n), at("down", n)+"/a", "--outside-links=true"),
 		} {
 			if (result.Code == 0) != copied[n] || !copied[n] && !strings.Contains(result.Stderr, "non-empty directory") {
 				r.t.Errorf("seed %d, %s: status %d, %s; tar succeeded: %v", tier.Seed(r.t)+uint64(n), side, result.Code, result.Stderr, copied[n])

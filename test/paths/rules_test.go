@@ -79,7 +79,7 @@ func (r rig) outsideLinks(id string) {
 	r.local(dir, `mkdir -p victim/sub results clean; echo mine >victim/f; for d in results clean; do ln -s ../victim $d/own; done; echo kept >clean/file`)
 	r.shell(id, `mkdir -p /linked/sub /plain-tree; echo theirs >/plain-tree/f; cd /linked; echo >sub/f; ln -s ../sub/f sub/inside; ln -s sub/../sub around; ln -s . self
 		ln -s `+dir+`/victim reports; ln -s ../victim/f file; ln -s reports chain; ln -s self/.. above; ln -s own/sub via-own; ln -s later/../victim unstable`)
-	r.copySays(true, "above -> self/.., chain -> reports, file -> ../victim/f, and 2 more", id+":/linked", dir+"/results")
+	r.copy(id+":/linked", dir+"/results", "--outside-links=true")
 	r.local(dir, "ln -s . results/later; ln -s results/reports mine")
 	for _, client := range []copier{r.cli(id), r.sdk(id)} {
 		later := r
@@ -90,7 +90,7 @@ func (r rig) outsideLinks(id string) {
 			}
 		}
 	}
-	r.copy(id+":/linked", dir+"/clean", "--outside-links=false")
+	r.copySays(true, "file -> ../victim/f", id+":/linked", dir+"/clean")
 	r.local(dir, `[ "$(echo $(find victim clean | sort; cat victim/f clean/file))" = \
 		'clean clean/around clean/file clean/own clean/self clean/sub clean/sub/f clean/sub/inside victim victim/f victim/sub mine kept' ]`)
 	r.copy(id+":/plain-tree", dir+"/results/own") // The user's own link is followed.

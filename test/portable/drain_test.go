@@ -63,6 +63,7 @@ func TestDrainAndRemove(t *testing.T) {
 	contains(t, rejected("volume", "persist", "held"), "pause --durable "+running)
 	pinned := create("--volume", "free:/data", "--mount", mounted+":/mnt:ro")
 	shell(running, "echo served >/data/index.html; httpd -p 8080 -h /data")
+	c.Must("sandbox", "url", running, "8080")
 	shell(paused, "echo in the root >/root/file")
 	snapshot := c.Must("sandbox", "snapshot", paused)
 	c.Must("sandbox", "pause", paused)

@@ -46,6 +46,7 @@ func TestDependencies(t *testing.T) {
 		module + "/client", module + "/internal/platform/apicall", module + "/internal/fault", module + "/internal/platform/backoff",
 		module + "/internal/platform/wsstream", module + "/internal/platform/readbuf", module + "/internal/platform/textfile", "github.com/coder/websocket",
 		module + "/internal/platform/clientproxy", module + "/internal/platform/proxywire", module + "/internal/platform/lazyregexp",
+		module + "/internal/platform/plainhttp",
 		"golang.org/x/text/", // for a certificate file in UTF-16
 	}
 	for pkg, allowed := range map[string][]string{

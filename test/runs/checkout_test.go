@@ -79,7 +79,7 @@ func completeCheckout(t *testing.T, c *cluster.Cluster) {
 	service.Git(t, top, "commit", "--quiet", "-am", "Update the submodule")
 	c.Check(os.WriteFile(filepath.Join(top, "key.txt"), nil, 0o644))
 	id, stderr := assertInCheckout(t, c, []string{"--repo", top}, append(checks, "grep unpushed deps/lib/lib.bin", "git -C deps/lib fetch", "test ! -e key.txt")...)
-	wantContains(t, stderr, "not included: key.txt")
+	wantContains(t, stderr, "until you commit them: key.txt")
 	assertInCheckout(t, c, []string{"--repo", top, "--resume", id}, "grep new data.bin", "grep unpushed deps/lib/lib.bin")
 }
 
@@ -96,7 +96,7 @@ func incompleteCheckout(t *testing.T, c *cluster.Cluster) {
 	id, _ := assertInCheckout(t, c, []string{"--repo", url}, checks...)
 	wantContains(t, c.Must("run", "logs", id), "Submodule gone", "repository_not_found", "Submodule unpushed", "Submodule path", "(absent.bin)", "(damaged.bin)")
 	wantEqual(t, "delivery", c.WaitDone(id).Delivery.State, "unchanged")
-	_, stderr := assertInCheckout(t, c, []string{"--repo", dir}, checks...)
+	_, stderr := assertInCheckout(t, c, []string{"--repo", dir, "--ref", "HEAD"}, checks...)
 	wantContains(t, stderr, "submodule gone is not included", "absent.bin, damaged.bin")
 }
 

@@ -35,7 +35,6 @@ func devcontainerIsBuiltOnce(t *testing.T, c *cluster.Cluster) {
 	r.commit(".devcontainer/devcontainer.json", `{
 	// The last stage and the image's own command would fail.
 	"build": {"dockerfile": "Dockerfile", "context": "..", "target": "dev", "args": {"FLAVOR": "${localEnv:FLAVOR:plain}"}},
-	"features": {"./absent": {}},
 	"initializeCommand": "exit 1",
 	"containerEnv": {"GREETING": "it's $5"},
 	"remoteEnv": {"PATH": "${containerWorkspaceFolder}/deps:${containerEnv:PATH}", "KEY": "${localEnv:PADDOCK_API_KEY}"},
@@ -46,9 +45,9 @@ func devcontainerIsBuiltOnce(t *testing.T, c *cluster.Cluster) {
 		"install.sh", "echo 'echo first' >deps/tool; chmod +x deps/tool\n")
 	c.Check(os.WriteFile(filepath.Join(r.dir, "app.lock"), []byte("uncommitted\n"), 0o644))
 	const look = `echo $FLAVOR $GREETING key=$KEY; cat /etc/app.lock /etc/installer /workspaces/*/code.txt; tool; touch deps/mine && echo writable`
-	first, stderr, said := runDevcontainer(t, c, look, "--repo", r.dir)
+	first, stderr, said := runDevcontainer(t, c, look, "--repo", r.dir, "--ref", "HEAD")
 	wantEqual(t, "the agent's output", said, "plain it's $5 key= v1 0 first first writable")
-	for _, text := range []string{"Building template " + first.Template, "ignored: initializeCommand", "the feature ./absent is not installed", "FLAVOR, PADDOCK_API_KEY", "replaces .paddock/setup.sh"} {
+	for _, text := range []string{"Building template " + first.Template, "ignored: initializeCommand", "FLAVOR, PADDOCK_API_KEY", "replaces .paddock/setup.sh"} {
 		wantContains(t, stderr, text)
 	}
 	wantContains(t, c.Output(first.ID), `"setup: dev container"`)

@@ -64,12 +64,12 @@ func TestDevcontainerWithUserAndFeatures(t *testing.T) {
 		"#!/bin/sh\nmkdir /opt/base; echo echo $TOOL_VERSION $COLOR $_REMOTE_USER $_REMOTE_USER_HOME $_CONTAINER_USER >/opt/base/tool; chmod +x /opt/base/tool; echo base >>/etc/order; rm -rf /tmp/*\n")
 	pushFeature(c, features+"broken:latest", `{"id": "broken", "containerEnv": {"BROKEN": "set"}}`, "#!/bin/sh\necho broken >>/etc/order; echo no such release; exit 7\n")
 	r := newSetupRepo(t, c, "exit 9")
-	r.commit(".devcontainer/devcontainer.json", fmt.Sprintf(`{
+	r.commit(".devcontainer/devcontainer.json", `{
 	"build": {"dockerfile": "Dockerfile"},
-	"features": {"./addon": {}, %q: {}},
+	"features": {"./addon": {}},
 	"postCreateCommand": "id -un >>/etc/installer && apt-get install vim && mkdir /opt/cache/pkg",
 	"postStartCommand": "exit 5"
-}`, features+"broken"),
+}`,
 		".devcontainer/Dockerfile", "FROM "+pushDevImage(t, c)+`
 RUN printf 'ubuntu:x:1000:1000::/home/ubuntu:/bin/sh\ndev:x:1001:1001::/home/dev:/bin/sh\n' >>/etc/passwd && mkdir -p /home/dev /home/ubuntu /opt/tools /opt/cache && \
     echo rc >/home/dev/.toolrc && echo true >/home/dev/.profile && chown -R dev /home/dev /opt/cache && chown ubuntu /home/ubuntu && chown :tools /opt/tools && chmod 775 /opt/tools
@@ -87,20 +87,20 @@ RUN printf 'ubuntu:x:1000:1000::/home/ubuntu:/bin/sh\ndev:x:1001:1001::/home/dev
 		wantEqual(t, "the setup", run.SetupStatus, status)
 		wantEqual(t, "a needless warning", strings.Contains(c.Output(run.ID), "sets variables"), false)
 		wantEqual(t, "a build", strings.Contains(stderr, "Building"), status != "cached")
-		for _, text := range []string{"broken is not installed: its script exited with status 7; its last output: no such release", "./addon asks for privileged"} {
-			wantContains(t, stderr, text)
-		}
+		wantContains(t, stderr, "./addon asks for privileged")
 		for _, text := range []string{"The run continues", "postStartCommand failed with status 5", "onCreateCommand of ./addon failed during setup"} {
 			wantContains(t, c.Output(run.ID), text)
 		}
 	}
 
-	// Without an image, features go on top of the template base. One that is missing is tried again in the next run.
-	r.commit(".devcontainer/devcontainer.json", fmt.Sprintf(`{"features": {%q: {}, %q: {}}, "postCreateCommand": "id -u >~/installer"}`, features+"base:1", features+"late"))
-	_, stderr, said := runDevcontainer(t, c, "cat /etc/order ~/installer", "--repo", r.dir)
-	wantEqual(t, "the default image", said, "base 1000")
-	wantContains(t, stderr, "late is not installed")
+	// Without an image, features go on top of the template base.
+	for _, failing := range [][2]string{{"broken", ": its script exited with status 7; its last output: no such release"}, {"late", ""}} {
+		r.commit(".devcontainer/devcontainer.json", fmt.Sprintf(`{"features": {%q: {}, %q: {}}, "postCreateCommand": "id -u >~/installer"}`, features+"base:1", features+failing[0]))
+		refused := c.Try(c.RunArgs("say hello", "--detach", "--template=", "--devcontainer", "--repo", r.dir)...)
+		wantEqual(t, "a run without a feature", refused.Stdout, "")
+		wantContains(t, refused.Stderr, failing[0]+" cannot be installed"+failing[1])
+	}
 	pushFeature(c, features+"late", `{"id": "late"}`, "echo late >>/etc/order")
-	_, _, said = runDevcontainer(t, c, "cat /etc/order", "--repo", r.dir)
-	wantEqual(t, "the features", said, "base late")
+	_, _, said := runDevcontainer(t, c, "cat /etc/order ~/installer", "--repo", r.dir)
+	wantEqual(t, "the features", said, "base late 1000")
 }

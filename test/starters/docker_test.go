@@ -117,6 +117,7 @@ func docker(t *testing.T, driver, grant string) *cluster.Cluster {
 // checkPublished requests the port that Compose has published, through the proxy.
 func checkPublished(t *testing.T, c *cluster.Cluster, id string) {
 	t.Helper()
+	c.Must("sandbox", "url", id, "8080")
 	c.Eventually("the published port answers", func() bool {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.Getenv("PADDOCK_PROXY_LISTEN"), nil)
 		c.Check(err)

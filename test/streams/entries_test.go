@@ -77,22 +77,10 @@ func defaultDirectories(r rig) {
 	r.want("an unknown user", code(err), "invalid_input")
 
 	r.Check(r.Master.MakeDirectory(ctx, id, "src"))
-	const warning = `Warning: --cwd "src" means "/root/src"`
-	for _, c := range []struct {
-		args  string
-		warns bool
-	}{
-		{"exec --cwd src ID -- sh -c :", true},
-		{"exec -d --cwd src ID -- sh -c :", true},
-		{"shell --cwd src ID", true},
-		{"exec --cwd ~/src ID -- sh -c :", false},
-		{"exec --cwd /root/src ID -- sh -c :", false},
-	} {
-		var stderr strings.Builder
-		cmd := r.SlowCommand(r.Dir, strings.Fields("sandbox "+strings.Replace(c.args, "ID", id, 1))...)
-		cmd.Stderr = &stderr
-		if err := cmd.Run(); err != nil || strings.HasPrefix(stderr.String(), warning) != c.warns || !c.warns && stderr.Len() > 0 {
-			r.t.Errorf("%s: %v: %s", c.args, err, &stderr)
+	for _, args := range []string{"exec --cwd src ID -- sh -c :", "exec -d --cwd src ID -- sh -c :", "shell --cwd src ID"} {
+		cmd := r.SlowCommand(r.Dir, strings.Fields("sandbox "+strings.Replace(args, "ID", id, 1))...)
+		if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "Warning") {
+			r.t.Errorf("%s: %v: %s", args, err, out)
 		}
 	}
 }

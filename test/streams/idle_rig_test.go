@@ -29,6 +29,7 @@ var withProxy = []string{"master", "templatecenter", "cubelet", "proxy"}
 func (r rig) createIdle(q client.SandboxCreateRequest) string {
 	r.t.Helper()
 	q.TemplateID, q.IdlePauseMS, q.Wait, q.Containers = "box", 100, 600, []client.Container{{Command: []string{"sh", "-c", webCommand}}}
+	q.Ports = append(q.Ports, 8000)
 	created, err := r.Master.CreateSandbox(r.t.Context(), q)
 	r.Check(err)
 	id := created.SandboxID

@@ -135,7 +135,8 @@ func timeoutsApply(r rig) {
 		}
 		expire := func(action, status string) {
 			r.asleep(id)
-			_, err := r.Master.SetSandboxTimeout(r.t.Context(), client.TimeoutRequest{SandboxID: id, OnTimeout: action})
+			shortest := map[string]int64{client.OnTimeoutPause: 0, client.OnTimeoutKill: 1}[action]
+			_, err := r.Master.SetSandboxTimeout(r.t.Context(), client.TimeoutRequest{SandboxID: id, OnTimeout: action, Timeout: shortest})
 			r.Check(err)
 			r.Eventually(action+" on timeout", func() bool { s := r.info(id); return s.Status == status && !s.Idle })
 		}

@@ -187,7 +187,7 @@ cubelet:
   nameServers: [] # for sandboxes; empty: the node's
   microvm:
     enabled: false # also offer the driver microvm; x86-64 only
-    accel: kvm # needs /dev/kvm on every compute node; tcg emulates, and auto falls back to that
+    accel: kvm # needs /dev/kvm on every compute node; tcg emulates, which is no security boundary
   port: 9999
   metricsPort: 9998
   extraEnv: []

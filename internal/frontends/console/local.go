@@ -17,7 +17,7 @@ import (
 // masterClient returns a client that calls the master in this process, so that the audit log gets
 // the address of the browser that sent r.
 func (c *Console) masterClient(r *http.Request, key string) *client.Client {
-	return client.New("http://master", key, client.WithHTTPClient(&http.Client{Transport: localTransport{c.Master, r.RemoteAddr}}), client.WithRetryTime(0))
+	return client.New("http://master", key, client.WithInsecureHTTP(), client.WithHTTPClient(&http.Client{Transport: localTransport{c.Master, r.RemoteAddr}}), client.WithRetryTime(0))
 }
 
 // localTransport passes requests to a handler, and streams in both directions.

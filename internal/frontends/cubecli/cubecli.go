@@ -55,7 +55,7 @@ type handler struct {
 func New(d Deps) http.Handler {
 	connections := apicall.NewHTTPClient(d.TLS.ClientTLS())
 	h := &handler{
-		api: client.New(d.MasterURL, d.APIKey, client.WithHTTPClient(connections), client.WithRequestHook(roleapi.Propagate)),
+		api: client.New(d.MasterURL, d.APIKey, client.WithInsecureHTTP(), client.WithHTTPClient(connections), client.WithRequestHook(roleapi.Propagate)),
 		raw: apicall.Caller{Base: strings.TrimRight(d.MasterURL, "/"), Header: roleapi.HeaderAPIKey, Secret: d.APIKey, Peer: "master", HTTP: connections},
 		log: d.Log,
 	}

@@ -30,9 +30,6 @@ type imageConfig struct {
 	Entrypoint, Cmd  words
 	Env              []string
 	User, WorkingDir string
-
-	fixedSecurity bool // the template overrules a create's privileges
-	allowsOut     bool // its network policy has destinations, which a create cannot remove
 }
 
 func imageID(templateID string) string { return "sha256:" + digest([]byte(templateID)) }
@@ -171,7 +168,7 @@ func (s *Server) configOf(ctx context.Context, templateID string) (config imageC
 	}
 	// Arguments replace the image's command and follow its entrypoint.
 	const marker = "paddock-docker"
-	changed, changedUser, err := s.preview(ctx, templateID, client.Container{Args: []string{marker}, Security: &client.SecurityContext{RunAsUsername: marker}})
+	changed, _, err := s.preview(ctx, templateID, client.Container{Args: []string{marker}})
 	if err != nil {
 		return config, err
 	}
@@ -180,7 +177,6 @@ func (s *Server) configOf(ctx context.Context, templateID string) (config imageC
 	config = imageConfig{
 		Entrypoint: append(words(nil), own.Command[:split]...), Cmd: append(words(nil), own.Command[split:]...),
 		User: user, WorkingDir: own.WorkingDir,
-		fixedSecurity: changedUser != marker, allowsOut: plain.Network != nil && len(plain.Network.AllowOut) > 0,
 	}
 	for _, e := range own.Envs {
 		config.Env = append(config.Env, e.Key+"="+e.Value)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
 // The sizes of a container of an image, unless the container or the command line gives others.
@@ -186,13 +187,14 @@ func (s *Server) sandboxRequest(b *createBody, img image) (r client.SandboxCreat
 	h := &b.HostConfig
 	size := &client.ResourceSpec{
 		CPU: cmp.Or(quantity(h.milliCPU(), "m"), s.CPU), Mem: cmp.Or(quantity(h.Memory, "B"), s.Memory), Shm: quantity(h.ShmSize, "B"),
+		DefaultCPU: h.milliCPU() == 0 && s.CPU == "", DefaultMem: h.Memory == 0 && s.Memory == "",
 	}
 	if size.GPU, err = h.gpu(); err != nil {
 		return r, err
 	}
 	r = client.SandboxCreateRequest{
 		TemplateID: img.TemplateID, Driver: s.Driver, WritableLayerSize: s.Disk, Secure: new(true), Network: new(s.Network),
-		Timeout: new(client.Seconds(lifetime)), Wait: client.Seconds(s.Wait), Ports: h.PortBindings.ports(),
+		Timeout: new(client.Seconds(lifetime)), Throwaway: true, Wait: client.Seconds(s.Wait), Ports: h.PortBindings.ports(),
 	}
 	if img.pulled {
 		size.CPU = cmp.Or(size.CPU, DefaultCPU)
@@ -200,10 +202,7 @@ func (s *Server) sandboxRequest(b *createBody, img image) (r client.SandboxCreat
 		r.WritableLayerSize = cmp.Or(s.Disk, DefaultDisk)
 	}
 	if b.offline() {
-		if img.config.allowsOut {
-			return r, refuse("--network none for a template that allows destinations", "use a template without --allow-out")
-		}
-		r.Network = &client.NetworkConfig{AllowInternetAccess: new(false)}
+		r.Network = &client.NetworkConfig{AllowInternetAccess: new(false), DenyOut: []string{netpolicy.Everything}}
 	}
 	r.Network.AllowPublicTraffic = new(false) // only published ports are reachable, and only on this machine
 	c := client.Container{NoStart: true, Resources: size}
@@ -213,9 +212,7 @@ func (s *Server) sandboxRequest(b *createBody, img image) (r client.SandboxCreat
 	if hard := h.openFiles()[1]; hard != 0 {
 		c.RLimit = &client.RLimit{NoFile: hard}
 	}
-	if c.Security, err = s.security(h); c.Security != nil && img.config.fixedSecurity {
-		err = refuse("a change of privileges for a template that sets its own", "leave the option out, or use another template")
-	}
+	c.Security, err = s.security(h)
 	r.Containers = []client.Container{c}
 	return r, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -119,6 +120,7 @@ func (c *call) create(defaultTimeout int64) error {
 	if err := c.applyCubeFields(in.cubeCreateFields, &req); err != nil {
 		return err
 	}
+	req.Network = netpolicy.AllowFirst(req.Network)
 	if req.RequestID, err = c.requestID(); err != nil {
 		return err
 	}

@@ -66,8 +66,7 @@ func (c *call) applyNetworkMetadata(req *client.SandboxCreateRequest) error {
 	return err
 }
 
-// checkRestriction rejects a restriction in the metadata that the template's allow-list would widen,
-// since a create can only add to that list.
+// checkRestriction rejects a restriction in the metadata that leaves an entry of the template's allow-list in force.
 func (c *call) checkRestriction(req client.SandboxCreateRequest) error {
 	if !restrictsNetwork(req.Labels) {
 		return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
 // imageRequest is CubeSandbox's request for a template from an image.
@@ -102,7 +103,7 @@ func (c *call) buildFromImage() error {
 		NetworkType:       in.NetworkType, ExposedPorts: in.ExposedPorts, EnableIvshmem: in.EnableIvshmem,
 	}
 	if in.Internet != nil || len(in.AllowOut)+len(in.DenyOut) > 0 {
-		r.Network = &client.NetworkConfig{AllowInternetAccess: in.Internet, AllowOut: in.AllowOut, DenyOut: in.DenyOut}
+		r.Network = netpolicy.AllowFirst(&client.NetworkConfig{AllowInternetAccess: in.Internet, AllowOut: in.AllowOut, DenyOut: in.DenyOut})
 	}
 	j, err := c.api.CreateTemplateFromImage(c.ctx, r)
 	if err != nil {

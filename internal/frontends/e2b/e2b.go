@@ -109,7 +109,7 @@ func (s *server) handler(do func(*call) error) http.HandlerFunc {
 // volumes by name, and delete what they list.
 func (c *call) useKey(key string) {
 	c.key = key
-	c.api = client.New(c.master, key, client.WithHTTPClient(c.http), c.retry, client.WithTenant(client.OwnTenant), client.WithRequestHook(func(r *http.Request) {
+	c.api = client.New(c.master, key, client.WithInsecureHTTP(), client.WithHTTPClient(c.http), c.retry, client.WithTenant(client.OwnTenant), client.WithRequestHook(func(r *http.Request) {
 		r.Header.Set("X-Request-Id", logs.RequestID(c.ctx))
 		// A connect or a resume may need no write, and must still fail for a read-only key.
 		if c.r.Method != http.MethodGet && c.r.Method != http.MethodHead {

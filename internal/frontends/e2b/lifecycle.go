@@ -206,7 +206,9 @@ func (c *call) setTimeout() error {
 		return fault.New(fault.InvalidInput, "timeout %d: must not be negative, except %d for none", *in.Timeout, noTimeout)
 	}
 	s, err := c.runningSandbox()
-	if err == nil {
+	if err == nil && *in.Timeout == 0 && s.OnTimeout != client.OnTimeoutPause { // The master refuses a timeout that deletes at once.
+		err = c.api.DeleteSandbox(c.ctx, s.SandboxID)
+	} else if err == nil {
 		_, err = c.api.SetSandboxTimeout(c.ctx, client.TimeoutRequest{SandboxID: s.SandboxID, Timeout: *in.Timeout})
 	}
 	return c.done(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
 // Egress holds the network fields that a create and an update share. It is exported so that its
@@ -117,7 +118,7 @@ func (c *call) updateNetwork() error {
 	c.allowRuleHosts(policy)
 	var warnings []string
 	api := c.api.With(client.WithWarningHandler(func(w []string) { warnings = w }))
-	if _, err := api.UpdateSandbox(c.ctx, client.SandboxUpdateRequest{SandboxID: s.SandboxID, Network: policy}); err != nil {
+	if _, err := api.UpdateSandbox(c.ctx, client.SandboxUpdateRequest{SandboxID: s.SandboxID, Network: netpolicy.AllowFirst(policy)}); err != nil {
 		return ruleError(err)
 	}
 	if len(warnings) > 0 { // success must mean that the policy is in force

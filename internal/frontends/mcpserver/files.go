@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"path"
 	"slices"
 	"strings"
 
@@ -22,13 +21,12 @@ const (
 
 type pathRef struct {
 	sandboxRef
-	Path string `json:"path" jsonschema:"absolute path in the sandbox"`
+	Path string `json:"path" jsonschema:"path in the sandbox; a relative one starts where commands do"`
 }
 
-// check requires an absolute path, because commands and file copies resolve relative ones differently.
 func (s *server) check(ctx context.Context, in *pathRef) error {
-	if !path.IsAbs(in.Path) {
-		return fault.New(fault.InvalidInput, "path %q: must be absolute", in.Path)
+	if in.Path == "" {
+		return fault.New(fault.InvalidInput, "path is empty")
 	}
 	if len(in.Path) > maxPathBytes {
 		return fault.New(fault.InvalidInput, "path %.80q...: longer than %d bytes", in.Path, maxPathBytes)

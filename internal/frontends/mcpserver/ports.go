@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -43,27 +42,15 @@ func (s *server) portURL(ctx context.Context, in portInput) (portOutput, error) 
 	return out, nil
 }
 
-// expose lists a port, so that the proxy also reaches a server on the sandbox's loopback
-// interface. It leaves the ports of other sandboxes alone: listing one closes the unlisted ones.
 func (s *server) expose(ctx context.Context, ref sandboxRef, port int32) (*client.Sandbox, error) {
-	s.exposing.Lock()
-	defer s.exposing.Unlock()
 	b, err := s.sandbox(ctx, &ref)
-	id := ref.SandboxID
 	switch {
 	case err != nil:
 		return nil, err
 	case b.Status == client.SandboxTerminating || b.Status == client.SandboxTerminated:
-		return nil, &fault.Error{Code: fault.StateConflict, Message: "sandbox " + id + " has terminated", Remedy: "create a new sandbox"}
-	case slices.Contains(b.Ports, port):
-		return b, nil
-	case s.created(b):
-		return s.api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Ports: new(append(b.Ports, port))})
-	case len(b.Ports) == 0:
+		return nil, &fault.Error{Code: fault.StateConflict, Message: "sandbox " + b.SandboxID + " has terminated", Remedy: "create a new sandbox"}
+	case b.Exposes(port):
 		return b, nil
 	}
-	return nil, &fault.Error{
-		Code: fault.StateConflict, Message: fmt.Sprintf("sandbox %s was not created in this session and does not expose port %d", id, port),
-		Remedy: "expose the port with `paddock sandbox update --port`, or fork the sandbox",
-	}
+	return s.api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: b.SandboxID, AddPort: port})
 }

@@ -35,7 +35,7 @@ type sandboxInfo struct {
 	Status      string `json:"status"`
 	TemplateID  string `json:"template_id"`
 	IdleTimeout int64  `json:"idle_timeout_seconds" jsonschema:"-1 means none"`
-	ExpiresAt   string `json:"expires_at,omitempty" jsonschema:"when the idle timeout expires, unless the sandbox is used"`
+	ExpiresAt   string `json:"expires_at,omitempty" jsonschema:"when the sandbox is paused, or a paused one deleted, unless it is used"`
 	Reused      bool   `json:"reused,omitempty" jsonschema:"create_sandbox returned a sandbox that already existed"`
 }
 
@@ -112,7 +112,7 @@ type createInput struct {
 	Name        string            `json:"name,omitempty" jsonschema:"name that the other tools accept as sandbox_id: lowercase letters, digits and hyphens"`
 	Reuse       bool              `json:"reuse,omitempty" jsonschema:"if a sandbox already has the name, return it, with the template and settings that it has"`
 	Env         map[string]string `json:"env,omitempty" jsonschema:"environment variables for all commands"`
-	IdleTimeout *int64            `json:"idle_timeout_seconds,omitempty" jsonschema:"delete the sandbox after this long without use; 1 to 86400"`
+	IdleTimeout *int64            `json:"idle_timeout_seconds,omitempty" jsonschema:"pause the sandbox after this long without use; 1 to 86400"`
 }
 
 func (s *server) createSandbox(ctx context.Context, in createInput) (sandboxInfo, error) {
@@ -131,7 +131,8 @@ func (s *server) createSandbox(ctx context.Context, in createInput) (sandboxInfo
 	}
 	resp, err := s.api.CreateSandbox(ctx, client.SandboxCreateRequest{
 		Name: in.Name, Reuse: in.Reuse, TemplateID: template, Envs: in.Env, Network: s.Network, Secure: new(true),
-		Labels: map[string]string{SessionLabel: s.Session}, Timeout: new(client.Seconds(timeout)), OnTimeout: client.OnTimeoutKill,
+		Labels: map[string]string{SessionLabel: s.Session}, Timeout: new(client.Seconds(timeout)),
+		OnTimeout: client.OnTimeoutPause, AutoResume: true, PausedRetention: client.Seconds(retention),
 	})
 	switch {
 	case errors.Is(err, fault.AlreadyExists), resp.Reused && !s.mayUse(resp.Sandbox):
@@ -154,7 +155,10 @@ func (s *server) forkSandbox(ctx context.Context, in sandboxRef) (sandboxInfo, e
 	if err != nil {
 		return sandboxInfo{}, err
 	}
-	batch, err := s.api.CloneSandbox(ctx, client.CloneRequest{SandboxID: in.SandboxID})
+	batch, err := s.api.CloneSandbox(ctx, client.CloneRequest{
+		SandboxID: in.SandboxID, Timeout: new(s.timeoutOfFork(parent)),
+		OnTimeout: client.OnTimeoutPause, AutoResume: new(true), PausedRetention: client.Seconds(retention),
+	})
 	if err != nil {
 		return sandboxInfo{}, err
 	}
@@ -171,16 +175,20 @@ func (s *server) forkSandbox(ctx context.Context, in sandboxRef) (sandboxInfo, e
 	return infoOf(fork), nil
 }
 
-// adopt gives a fork the session's label and a timeout. A fork inherits both, but a parent from
-// outside the session may have neither.
+// timeoutOfFork returns the parent's timeout if that is one of the session's.
+func (s *server) timeoutOfFork(parent *client.Sandbox) int64 {
+	if s.created(parent) {
+		return parent.Timeout
+	}
+	return client.Seconds(s.IdleTimeout)
+}
+
+// adopt gives a fork the session's label, which a parent from outside the session lacks.
 func (s *server) adopt(ctx context.Context, id string, parent *client.Sandbox) (*client.Sandbox, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if s.created(parent) {
 		return s.api.GetSandbox(ctx, id)
-	}
-	if _, err := s.api.SetSandboxTimeout(ctx, client.TimeoutRequest{SandboxID: id, Timeout: client.Seconds(s.IdleTimeout), OnTimeout: client.OnTimeoutKill}); err != nil {
-		return nil, err
 	}
 	labels := map[string]string{}
 	maps.Copy(labels, parent.Labels)

@@ -19,7 +19,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
@@ -110,7 +109,7 @@ func timeoutError(timeout time.Duration) error {
 
 func readExec(r *http.Request) (c command, err error) {
 	if r.Header.Get("Content-Type") != roleapi.ContentExecInput {
-		_, c.release, err = httpapi.Lenient.UpTo(maxExecBody).ReadCall(r, &c.ExecRequest)
+		c.release, err = httpapi.Strict.UpTo(maxExecBody).ReadCall(r, &c.ExecRequest)
 		if len(c.Stdin) > 0 {
 			c.input = bytes.NewReader(c.Stdin)
 		}
@@ -122,7 +121,7 @@ func readExec(r *http.Request) (c command, err error) {
 	if err != nil {
 		return c, counted.Cause(err)
 	}
-	if _, err := decode.JSON(line, &c.ExecRequest); err != nil {
+	if err := httpapi.Unmarshal(line, &c.ExecRequest); err != nil {
 		return c, fmt.Errorf("first line: %w", err)
 	}
 	if len(c.Stdin) > 0 {

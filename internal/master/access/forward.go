@@ -5,21 +5,17 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/wsstream"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
-	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
-	"github.com/paddock-dev/paddock/internal/store"
 )
 
 // serveForward proxies one connection to a sandbox's port. Without a WebSocket, an error before it
@@ -86,13 +82,13 @@ func (svc *Service) Forward(w http.ResponseWriter, r *http.Request, sandboxID st
 func (svc *Service) openPort(
 	ctx context.Context, sandboxID string, port int32,
 ) (_ hostpb.HostService_ForwardClient, _ host.ID, done func(), _ error) {
-	hostClient, s, done, err := svc.useIf(ctx, sandboxID, func(_ *store.Tx, s sandbox.Sandbox) error { return checkExposed(s, port) })
+	hostClient, s, done, err := svc.use(ctx, sandboxID)
 	if err != nil {
 		return nil, "", nil, err
 	}
 	stream, err := hostClient.Forward(ctx)
 	if err == nil {
-		target := &hostpb.ForwardTarget{SandboxId: sandboxID, Port: port, Loopback: true}
+		target := &hostpb.ForwardTarget{SandboxId: sandboxID, Port: port, Loopback: true, AnyPort: true}
 		err = stream.Send(&hostpb.ForwardRequest{Message: &hostpb.ForwardRequest_Target{Target: target}})
 	}
 	if err == nil || errors.Is(err, io.EOF) { // After io.EOF, Recv returns the cause.
@@ -103,15 +99,6 @@ func (svc *Service) openPort(
 		return nil, "", nil, hostconn.Error(ctx, err, s.HostID)
 	}
 	return stream, s.HostID, done, nil
-}
-
-// checkExposed returns the error that the sandbox's host would have for a port that is not exposed.
-func checkExposed(s sandbox.Sandbox, port int32) error {
-	n, err := spec.DecodeNetwork(s)
-	if err == nil && len(n.Ports) > 0 && port != spec.GuestPort && !slices.Contains(n.Ports, port) {
-		return fault.New(fault.PortNotOpen, "port %d of sandbox %s is not exposed", port, s.ID)
-	}
-	return err
 }
 
 // forwardSocket proxies a WebSocket until the port closes its side.

@@ -10,18 +10,17 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
-	"github.com/paddock-dev/paddock/internal/store"
 )
 
 // runningHost returns the host client and the row of a running sandbox, which it wakes if need be. No idle
 // pause begins until release is called.
 func (svc *Service) runningHost(
-	ctx context.Context, id string, check wakeCheck,
+	ctx context.Context, id string,
 ) (client hostpb.HostServiceClient, s sandbox.Sandbox, release func(), err error) {
 	if err := spec.CheckSandboxID(id); err != nil {
 		return nil, s, nil, err
 	}
-	if s, release, err = svc.Lifecycle.KeepAwake(ctx, sandbox.ID(id), sandbox.ForUse, check); err != nil {
+	if s, release, err = svc.Lifecycle.KeepAwake(ctx, sandbox.ID(id), sandbox.ForUse, nil); err != nil {
 		return nil, s, nil, err
 	}
 	if err = lifecycle.CheckNotBuilding(ctx, s); err == nil {
@@ -35,16 +34,7 @@ func (svc *Service) runningHost(
 
 // use is runningHost, and also keeps the sandbox from timing out until done is called.
 func (svc *Service) use(ctx context.Context, id string) (_ hostpb.HostServiceClient, _ sandbox.Sandbox, done func(), _ error) {
-	return svc.useIf(ctx, id, nil)
-}
-
-// wakeCheck can refuse a call before it wakes a sandbox.
-type wakeCheck = func(*store.Tx, sandbox.Sandbox) error
-
-func (svc *Service) useIf(
-	ctx context.Context, id string, check wakeCheck,
-) (_ hostpb.HostServiceClient, _ sandbox.Sandbox, done func(), _ error) {
-	client, s, release, err := svc.runningHost(ctx, id, check)
+	client, s, release, err := svc.runningHost(ctx, id)
 	if err != nil {
 		return nil, s, nil, err
 	}

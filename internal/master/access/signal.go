@@ -15,7 +15,7 @@ func (svc *Service) serveSignal(r *http.Request, req client.ExecSignalRequest) (
 	if req.Signal < 1 || req.Signal > lastSignal {
 		return resp, fault.New(fault.InvalidInput, "signal %d: must be 1 to %d", req.Signal, lastSignal)
 	}
-	hostClient, s, release, err := svc.runningHost(r.Context(), req.SandboxID, nil)
+	hostClient, s, release, err := svc.runningHost(r.Context(), req.SandboxID)
 	if err != nil {
 		return resp, err
 	}
@@ -31,7 +31,7 @@ func (svc *Service) serveResize(r *http.Request, req client.ExecResizeRequest) (
 	if err := checkTerminal(&req.Terminal); err != nil {
 		return resp, err
 	}
-	hostClient, s, release, err := svc.runningHost(r.Context(), req.SandboxID, nil)
+	hostClient, s, release, err := svc.runningHost(r.Context(), req.SandboxID)
 	if err != nil {
 		return resp, err
 	}

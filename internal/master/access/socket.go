@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/wsstream"
@@ -130,7 +129,7 @@ func (s *socket) receive(reserve func(message) (release func(), _ error)) {
 			s.cancel(errDisconnected)
 			return
 		case channel == wsstream.Text:
-			_, err = decode.JSON(data, &m.StreamMessage)
+			err = httpapi.Unmarshal(data, &m.StreamMessage)
 		case channel == wsstream.Input:
 			m.input = data
 		default:

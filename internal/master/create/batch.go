@@ -57,7 +57,7 @@ type batch struct {
 func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxBatchRequest
-	r, err := readCounted(httpapi.Warn.UpTo(maxBatchBody), r, &req)
+	err := readCounted(httpapi.Strict.UpTo(maxBatchBody), r, &req)
 	var members []*member
 	job := &waitable{requestID: req.RequestID, bestEffort: req.Mode == client.BatchBestEffort}
 	job.plan = func(ctx context.Context) ([]*plan, error) {
@@ -76,7 +76,7 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 		err = svc.createWhenBuilt(r, job)
 	}
 	svc.observeCreate(start.Add(job.waited), err)
-	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), err, sizeWarnings(req, members)...)
+	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), err)
 }
 
 func respondBatch(
@@ -91,21 +91,6 @@ func respondBatch(
 		resp.Envelope = httpapi.OK(r, requestID, warnings...)
 		serve.WriteJSON(w, http.StatusOK, resp)
 	}
-}
-
-// sizeWarnings returns the distinct warnings of the sandboxes that a batch has created.
-func sizeWarnings(req client.SandboxBatchRequest, members []*member) (warnings []string) {
-	for i, p := range members {
-		one := req.SandboxCreateRequest
-		if i < len(req.Requests) {
-			one = req.Requests[i]
-		}
-		if p.err == nil {
-			warnings = append(warnings, spec.SizeWarnings(one, p.row.Resources)...)
-		}
-	}
-	slices.Sort(warnings)
-	return slices.Compact(warnings)
 }
 
 func batchResponse(mode string, members []*member) client.SandboxBatchResponse {

@@ -27,7 +27,7 @@ import (
 func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.CloneRequest
-	r, err := readCounted(httpapi.Warn, r, &req)
+	err := readCounted(httpapi.Strict, r, &req)
 	if err == nil {
 		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckRequestID(req.RequestID))
 	}
@@ -99,7 +99,7 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 
 // cloneSettings returns the settings in which clones differ from their source.
 func cloneSettings(req client.CloneRequest) client.SandboxCreateRequest {
-	r := client.SandboxCreateRequest{Timeout: req.Timeout, OnTimeout: req.OnTimeout, IdlePauseMS: req.IdlePauseMS}
+	r := client.SandboxCreateRequest{Timeout: req.Timeout, OnTimeout: req.OnTimeout, IdlePauseMS: req.IdlePauseMS, PausedRetention: req.PausedRetention}
 	if req.AutoResume != nil {
 		r.AutoResume = *req.AutoResume
 		r.NoInherit = []string{client.SettingAutoResume}

@@ -34,7 +34,7 @@ import (
 func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxCreateRequest
-	r, err := readCounted(httpapi.Warn, r, &req)
+	err := readCounted(httpapi.Strict, r, &req)
 	var s sandbox.Sandbox
 	var created *hostpb.Sandbox
 	var f host.Record
@@ -81,7 +81,7 @@ func (svc *Service) respondCreated(
 	}
 	view := lifecycle.ViewWithTokens(*s, svc.DB.TenantNamer(r.Context())(s.Tenant))
 	resp := client.SandboxResponse{
-		Envelope: httpapi.OK(r, req.RequestID, spec.SizeWarnings(*req, s.Resources)...), SandboxID: string(s.ID),
+		Envelope: httpapi.OK(r, req.RequestID), SandboxID: string(s.ID),
 		SandboxIP: s.IP, HostID: string(s.HostID), HostIP: hostIP, ExtInfo: ext, Sandbox: &view,
 	}
 	serve.WriteJSON(w, http.StatusOK, resp)

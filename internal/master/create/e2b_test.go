@@ -41,10 +41,7 @@ func TestE2BDefaultKeepsARestrictedPolicy(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		var template spec.StoredTemplate
-		template.Network = c.template
-		p.applyE2B(template)
-		got := netpolicy.Merge(c.template, p.req.Network)
+		got := netpolicy.Merge(c.template, withDefaultInternet(c.template, p.req))
 		if internet := got.AllowInternetAccess != nil && *got.AllowInternetAccess; internet != c.internet || !slices.Equal(got.DenyOut, c.denied) {
 			t.Errorf("%s: internet %v, denied %v", name, internet, got.DenyOut)
 		}

@@ -43,7 +43,7 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 // inherit fills the request's unset fields from the snapshot's sandbox: program, size, privileges,
 // network and timeout. Labels and the name are not inherited.
 func (p *plan) inherit() error {
-	if p.inherited { // Otherwise a retried transaction would take the inherited values for the request's own.
+	if p.asked != nil { // Otherwise a retried transaction would take the inherited values for the request's own.
 		return nil
 	}
 	was, err := spec.DecodeSnapshot(p.from)
@@ -59,7 +59,7 @@ func (p *plan) inherit() error {
 	was.Clear(p.req.NoInherit)
 	p.sizeFrom = was.Size
 	p.networkFrom.current = was.Current
-	r := &p.req
+	r, asked := &p.req, p.req
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers
 	} else {
@@ -88,7 +88,7 @@ func (p *plan) inherit() error {
 	r.Envs = spec.Overlay(was.Envs, r.Envs)
 	r.Annotations = spec.Overlay(was.Annotations, r.Annotations)
 	delete(r.Annotations, client.AnnotationTemplate)
-	p.inherited = true
+	p.asked = &asked
 	return nil
 }
 

@@ -16,6 +16,8 @@ type networkSource struct {
 	ownRules bool                  // The request's destinations replace the snapshot's.
 	amended  *client.NetworkConfig // Without ownRules, it is the snapshot's policy with the request's changes, if any.
 
+	keepsDenials bool // The snapshot's denials still apply to the request's destinations.
+
 	ownPorts bool
 	ports    []int32 // those that the request names
 }
@@ -34,8 +36,8 @@ func (p *plan) inheritPorts(was spec.StoredSnapshot) (err error) {
 }
 
 // inheritPolicy fills in the request's network policy. Internet access and the two lists only make
-// sense together, so a request that sets one replaces all three, and the injection rules that depend
-// on them. So does an empty policy.
+// sense together, so a request that sets one replaces what the snapshot allows, and the injection rules
+// that depend on that. So does an empty policy.
 func (p *plan) inheritPolicy(was spec.StoredSnapshot) {
 	r, n := &p.req, &p.networkFrom
 	cleared := slices.Contains(r.NoInherit, client.SettingAllowOut) || slices.Contains(r.NoInherit, client.SettingDenyOut)
@@ -48,6 +50,7 @@ func (p *plan) inheritPolicy(was spec.StoredSnapshot) {
 	amends := cleared || len(own.Inject) > 0 || own.AllowPublicTraffic != nil || own.MaskRequestHost != ""
 	n.ownRules = !amends || own.AllowInternetAccess != nil || len(own.AllowOut)+len(own.DenyOut) > 0
 	if n.ownRules {
+		n.keepsDenials = r.E2B == nil && !slices.Contains(r.NoInherit, client.SettingDenyOut)
 		if r.E2B != nil { // E2B's default would otherwise open the internet to the copy of a restricted sandbox.
 			own = netpolicy.InheritEgress(&from, own)
 		}
@@ -68,10 +71,17 @@ func (p *plan) inheritPolicy(was spec.StoredSnapshot) {
 
 // restrict returns a template's policy without the access that the snapshot's sandbox had given up.
 func (n networkSource) restrict(template *client.NetworkConfig) *client.NetworkConfig {
-	if !n.ownRules || n.current == nil || n.current.Config == nil || template == nil {
+	if !n.ownRules || n.current == nil || n.current.Config == nil {
 		return template
 	}
-	policy, now := *template, n.current.Config
+	now := n.current.Config
+	if template == nil && (!n.keepsDenials || len(now.DenyOut) == 0) {
+		return nil
+	}
+	policy := *cmp.Or(template, &client.NetworkConfig{})
+	if n.keepsDenials {
+		policy.DenyOut = netpolicy.KeepDenials(now, &client.NetworkConfig{}).DenyOut
+	}
 	policy.AllowOut = slices.DeleteFunc(slices.Clone(policy.AllowOut), func(entry string) bool {
 		return !slices.Contains(now.AllowOut, entry)
 	})
@@ -83,7 +93,7 @@ func (n networkSource) restrict(template *client.NetworkConfig) *client.NetworkC
 }
 
 // apply puts the inherited policy and ports in place of the template's, as an update does.
-func (n networkSource) apply(r *spec.Resolved) (err error) {
+func (n networkSource) apply(r *spec.Resolved) error {
 	if n.current == nil {
 		return nil
 	}
@@ -94,13 +104,16 @@ func (n networkSource) apply(r *spec.Resolved) (err error) {
 	} else {
 		r.Ports = n.current.Ports
 	}
+	was, err := n.current.DecodeEgress()
 	switch {
 	case n.amended != nil:
 		r.Network = n.amended
-		r.Egress = netpolicy.ToProto(n.amended)
-	case !n.ownRules:
+		r.Egress = netpolicy.WithOverrides(netpolicy.ToProto(n.amended), was.GetOverride())
+	case n.ownRules:
+		r.Egress = netpolicy.WithOverrides(r.Egress, r.Egress.GetOverride(), was.GetOverride())
+	default:
 		r.Network = n.current.Config
-		r.Egress, err = n.current.DecodeEgress()
+		r.Egress = was
 		// The policy no longer injects anything, so the host's form of it must not either.
 		if r.Egress != nil && len(netpolicy.Injections(r.Network)) == 0 {
 			r.Egress.Inject = nil

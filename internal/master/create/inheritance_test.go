@@ -24,16 +24,18 @@ const (
 )
 
 var inheritanceOf = map[string]inheritance{
-	"RequestID":     notInherited,
-	"TemplateID":    notInherited, // the snapshot's row has it
-	"SnapshotID":    notInherited,
-	"NoInherit":     notInherited,
-	"Wait":          notInherited,
-	"Namespace":     notInherited,
-	"Labels":        notInherited,
-	"Name":          notInherited,
-	"Reuse":         notInherited,
-	"LegacyNetwork": notInherited, // stored as Network
+	"RequestID":       notInherited,
+	"TemplateID":      notInherited, // the snapshot's row has it
+	"SnapshotID":      notInherited,
+	"NoInherit":       notInherited,
+	"Wait":            notInherited,
+	"Namespace":       notInherited,
+	"Labels":          notInherited,
+	"Name":            notInherited,
+	"Reuse":           notInherited,
+	"PausedRetention": notInherited,
+	"Throwaway":       notInherited,
+	"LegacyNetwork":   notInherited, // stored as Network
 
 	"Image":            notInherited, // stored as TemplateID
 	"RegistryUsername": notInherited,
@@ -60,20 +62,22 @@ var inheritanceOf = map[string]inheritance{
 	"InsID":              notInherited,
 	"InsIP":              notInherited,
 
-	"Containers.Command":         inherited,
-	"Containers.NoStart":         inherited,
-	"Containers.Args":            inherited,
-	"Containers.Envs":            inherited,
-	"Containers.WorkingDir":      inherited,
-	"Containers.DNS":             inherited,
-	"Containers.RLimit":          inherited,
-	"Containers.Resources.CPU":   inherited,
-	"Containers.Resources.Mem":   inherited,
-	"Containers.Resources.Shm":   inherited,
-	"Containers.Resources.GPU":   inherited,
-	"Containers.Resources.Limit": withEnclosing,
-	"Containers.Name":            withEnclosing,
-	"Containers.VolumeMounts":    inherited,
+	"Containers.Command":              inherited,
+	"Containers.NoStart":              inherited,
+	"Containers.Args":                 inherited,
+	"Containers.Envs":                 inherited,
+	"Containers.WorkingDir":           inherited,
+	"Containers.DNS":                  inherited,
+	"Containers.RLimit":               inherited,
+	"Containers.Resources.CPU":        inherited,
+	"Containers.Resources.Mem":        inherited,
+	"Containers.Resources.Shm":        inherited,
+	"Containers.Resources.Limit":      withEnclosing,
+	"Containers.Resources.DefaultCPU": withEnclosing,
+	"Containers.Resources.DefaultMem": withEnclosing,
+	"Containers.Name":                 withEnclosing,
+	"Containers.VolumeMounts":         inherited,
+	"Containers.Resources.GPU":        inherited,
 
 	"Containers.Security.Capabilities":   inherited,
 	"Containers.Security.RunAsUser":      inherited,

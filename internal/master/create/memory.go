@@ -15,7 +15,7 @@ var memberBytes = int(reflect.TypeFor[member]().Size()+reflect.TypeFor[plan]().S
 
 // readCounted decodes the body of a create, and counts it against the master's memory until the request ends. That
 // covers every wait: for an image, room, admission, a template's download, or an earlier request with the same ID.
-func readCounted[T any](d httpapi.Decoding, r *http.Request, req *T) (*http.Request, error) {
+func readCounted[T any](d httpapi.Decoding, r *http.Request, req *T) error {
 	return httpapi.Creates.Read(d, r, req, func() int {
 		f := httpapi.FootprintOf(*req)
 		// The request exists three times: as decoded, as merged, and as stored.

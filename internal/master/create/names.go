@@ -70,7 +70,7 @@ func (svc *Service) createOrReuse(r *http.Request, job *waitable, req client.San
 		if wait > 0 {
 			deadline = start.Add(wait - apicall.Elapsed(r.Header))
 		}
-		other, err := svc.reuse(r, taken.Holder.ID, deadline)
+		other, err := svc.reuse(r, req, taken.Holder.ID, deadline)
 		if !other.row.Ended() {
 			return other, err
 		}
@@ -153,7 +153,9 @@ func (svc *Service) checkNameFree(ctx context.Context, name, requestID string) e
 }
 
 // reuse waits until a sandbox is usable or has ended. A resume may wait for room until deadline, unless that is zero.
-func (svc *Service) reuse(r *http.Request, id sandbox.ID, deadline time.Time) (other *reused, err error) {
+func (svc *Service) reuse(
+	r *http.Request, req client.SandboxCreateRequest, id sandbox.ID, deadline time.Time,
+) (other *reused, err error) {
 	ctx, limit := r.Context(), svc.CreateTimeout+sandbox.MaxProbeTime+svc.FetchTimeout
 	following, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -162,6 +164,9 @@ func (svc *Service) reuse(r *http.Request, id sandbox.ID, deadline time.Time) (o
 		return other, wrapTimeout(following, limit, err)
 	}
 	if _, err := svc.Authorize(r, httpapi.Write); err != nil { // The caller's key may have been revoked during a wait.
+		return other, err
+	}
+	if err := svc.checkReusable(ctx, other.row, req); err != nil {
 		return other, err
 	}
 	warnings, failure := svc.Lifecycle.Reuse(ctx, other.row, deadline)

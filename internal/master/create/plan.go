@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
@@ -25,6 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
@@ -55,8 +57,8 @@ type plan struct {
 	portable      *portable // nil unless its saved state can move between hosts
 	templateScope []string  // the hosts that may have the template; empty: all
 
-	from        sandbox.Snapshot // zero unless created from a snapshot
-	inherited   bool             // req includes the snapshot's settings
+	from        sandbox.Snapshot             // zero unless created from a snapshot
+	asked       *client.SandboxCreateRequest // req as it was before it inherited the snapshot's settings; nil until it has
 	networkFrom networkSource
 	// The hosts that the snapshot's sandbox was confined to, if the request names none. They need no grant.
 	scopeFrom    []string
@@ -145,10 +147,43 @@ func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
 	if err := p.secrets.Check(ctx, tx, p.owner, netpolicy.Injections(p.spec.Network)); err != nil {
 		return err
 	}
-	if err := cmp.Or(spec.CheckIdlePause(p.req), p.checkDownloads(ctx, tx)); err != nil {
+	err := cmp.Or(spec.CheckIdlePause(p.req), p.checkDownloads(ctx, tx), p.checkSize(ctx, tx), p.checkMergedSecurity(ctx, tx),
+		egress.CheckUpgrade(ctx, tx, p.spec.Egress))
+	if err != nil {
 		return err
 	}
 	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.spec.Egress)
+}
+
+// own returns the request without the settings that it has inherited.
+func (p *plan) own() client.SandboxCreateRequest { return *cmp.Or(p.asked, &p.req) }
+
+// checkSize rejects a size that the template or snapshot overrides. E2B's API checks the size itself, in whole CPUs.
+func (p *plan) checkSize(ctx context.Context, tx *store.Tx) error {
+	refusal := spec.CheckSize(p.own(), p.spec.Resources)
+	if refusal == nil || p.own().E2B != nil {
+		return nil
+	}
+	if p.req.Labels["paddock.dev/effect"] != "" { // A controller of 0.6.0 does not mark its defaults.
+		if own, err := installdb.Get(ctx, tx); err != nil || !own.Current() {
+			return err
+		}
+	}
+	return refusal
+}
+
+// checkMergedSecurity rejects a security context beside the template's while a master of 0.6.0, which would ignore it, may run.
+func (p *plan) checkMergedSecurity(ctx context.Context, tx *store.Tx) error {
+	if !p.spec.MergedSecurity {
+		return nil
+	}
+	if own, err := installdb.Get(ctx, tx); err != nil || own.Current() {
+		return err
+	}
+	return &fault.Error{
+		Code: fault.Unsupported, Message: "both the template and the request set a user or privileges, which the previous release cannot combine",
+		Remedy: "ask the operator to finish the upgrade with `paddock upgrade finalize`",
+	}
 }
 
 func (p *plan) templateName() string {
@@ -195,7 +230,7 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 		return fault.New(fault.InvalidInput,
 			"snapshot_id cannot be combined with ins_id or ins_ip: the sandbox runs on the snapshot's host")
 	}
-	if err := errors.Join(spec.CheckTimeout(r.Timeout), spec.CheckOnTimeout(r.OnTimeout),
+	if err := errors.Join(spec.CheckTimeout(r.Timeout), spec.CheckOnTimeout(r.OnTimeout), spec.CheckRetention(*r),
 		host.CheckDriver(r.Driver), spec.CheckE2B(r.E2B), spec.CheckIdlePause(*r)); err != nil {
 		return err
 	}
@@ -235,14 +270,20 @@ func (p *plan) merge() error {
 	if spec.OnDemand(t.FromImageRequest) {
 		p.onDemand = new(t.FromImageRequest)
 	}
-	t.Network = p.networkFrom.restrict(t.Network)
-	p.applyE2B(t)
+	t.Network = applicablePolicy(p.networkFrom.restrict(t.Network), p.own())
+	p.req.Network = withDefaultInternet(t.Network, p.req) // The request is changed, so that the choice is stored.
 	t.ReplaceSize(p.sizeFrom)
 	if p.spec, err = spec.Resolve(image, t, p.req); err != nil {
 		return err
 	}
 	if err := p.networkFrom.apply(&p.spec); err != nil {
 		return err
+	}
+	switch {
+	case len(p.spec.Ports) == 0 && p.req.E2B == nil:
+		p.spec.Ports = spec.NoPorts
+	case slices.Equal(p.spec.Ports, spec.NoPorts) && p.own().E2B != nil && !p.networkFrom.ownPorts && p.from.ID != "":
+		p.spec.Ports = nil // E2B's clients cannot open a port.
 	}
 	p.spec.Egress = egress.WithFilter(p.spec.Egress, p.checkNames)
 	p.spec.Resources.DiskBytes = cmp.Or(p.ownWritable, p.spec.Resources.DiskBytes)

@@ -155,7 +155,7 @@ func (svc *Service) SendNetwork(ctx context.Context, s sandbox.Sandbox) error {
 	_, err = hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.UpdateSandbox,
 		&hostpb.UpdateSandboxRequest{
 			SandboxId: string(s.ID), Revision: s.Lifecycle.Revision, Egress: e,
-			Secrets: secrets, ExposedPorts: n.Ports, AccessToken: s.Lifecycle.AccessToken,
+			Secrets: secrets, ExposedPorts: spec.HostPorts(n.Ports), AccessToken: s.Lifecycle.AccessToken,
 		})
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/secretdb"
 )
 
@@ -100,6 +101,20 @@ func CheckHost(h host.Record, e *hostpb.Egress) error {
 			"host %s has no egress proxy, which injection rules and the checking of names need", h.ID)
 	}
 	return nil
+}
+
+// CheckUpgrade rejects a policy whose denials a host of 0.6.0 would ignore, while there may be such a host.
+func CheckUpgrade(ctx context.Context, tx *store.Tx, e *hostpb.Egress) error {
+	if !netpolicy.DenialWins(e) {
+		return nil
+	}
+	if own, err := installdb.Get(ctx, tx); err != nil || own.Current() {
+		return err
+	}
+	return &fault.Error{
+		Code: fault.Unsupported, Message: "the network policy denies a part of what it allows, which the previous release would ignore",
+		Remedy: "ask the operator to finish the upgrade with `paddock upgrade finalize`",
+	}
 }
 
 // WithFilter sets how e, which may be nil, enforces its domains, and returns it.

@@ -40,7 +40,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			httpapi.NoBody(svc.serveGet), httpapi.Required("name")),
 		httpapi.Read.Route("GET", roleapi.PathSecrets, "List the tenant's secrets by name.",
 			httpapi.NoBody(svc.serveList), httpapi.LimitParam, httpapi.NextParam),
-		httpapi.Write.Route("DELETE", roleapi.PathSecret, "Delete a secret.", httpapi.JSON(httpapi.Lenient, svc.serveDelete)),
+		httpapi.Write.Route("DELETE", roleapi.PathSecret, "Delete a secret.", httpapi.JSON(httpapi.Strict, svc.serveDelete)),
 		httpapi.Read.Route("GET", roleapi.PathEgress, "Get how new network policies enforce domains.", httpapi.NoBody(svc.serveSettings)),
 	)
 }

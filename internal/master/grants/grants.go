@@ -150,7 +150,10 @@ func checkRuntime(ctx context.Context, tx *store.Tx, p auth.Principal, r client.
 	if spec.GPU(t.Overrides, r.Containers).Count > 0 && !p.Grants.GPUs {
 		return p.MissingGrant("a GPU", "gpus")
 	}
-	security := spec.Security(t.Overrides, r.Containers)
+	security, err := spec.Security(t.Overrides, r.Containers)
+	if err != nil {
+		return err
+	}
 	privileges, err := spec.Privileges(security)
 	if err != nil {
 		return err

@@ -76,11 +76,11 @@ func (b *CallBody) Cause(err error) error {
 }
 
 // ReadCall is Read through a CallBody. The decoded value counts until the request ends or release is called.
-func (d Decoding) ReadCall(r *http.Request, into any) (_ *http.Request, release func(), _ error) {
+func (d Decoding) ReadCall(r *http.Request, into any) (release func(), _ error) {
 	b := NewCallBody(r, d.maxBytes())
-	r, err := d.readFrom(r, b, into)
+	err := d.Read(b, into)
 	b.Keep(into)
-	return r, b.Release, b.Cause(err)
+	return b.Release, b.Cause(err)
 }
 
 // await is take that waits for room. The request must hold nothing of the pool yet.

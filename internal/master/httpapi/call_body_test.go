@@ -29,7 +29,7 @@ func TestBodiesWaitForMemoryUnread(t *testing.T) {
 				}()
 				r := httptest.NewRequestWithContext(context.WithValue(t.Context(), accountKey{}, a), http.MethodPost, "/", body)
 				r.ContentLength = length
-				if _, _, err := Lenient.UpTo(64<<20).ReadCall(r, new(string)); err != nil {
+				if _, err := Lenient.UpTo(64<<20).ReadCall(r, new(string)); err != nil {
 					t.Error(err)
 				}
 			}

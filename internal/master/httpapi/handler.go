@@ -3,12 +3,10 @@ package httpapi
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"io"
 	"net/http"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -32,16 +30,15 @@ func (h Handler) Throttled(l *throttle.Limiter) Handler {
 
 // Decoding says how a JSON request body is read.
 type Decoding struct {
-	limit                  int64 // in bytes; 0: MaxBodyBytes
-	optional, warn, strict bool
+	limit             int64 // in bytes; 0: MaxBodyBytes
+	optional, lenient bool
 }
 
 // The decodings.
 var (
-	Lenient  = Decoding{}               // ignores unknown fields
-	Warn     = Decoding{warn: true}     // has OK report them as warnings
-	Strict   = Decoding{strict: true}   // rejects them
-	Optional = Decoding{optional: true} // is Lenient for a body that may be absent
+	Strict = Decoding{} // rejects unknown fields; see Unmarshal
+	// Lenient ignores them. It is for the calls of other roles, which may be one release ahead.
+	Lenient = Decoding{lenient: true}
 )
 
 // UpTo returns d with another size limit.
@@ -58,35 +55,23 @@ func (d Decoding) OrAbsent() Decoding {
 	return d
 }
 
-// unknownFields is the context key of the fields that OK warns of.
-type unknownFields struct{}
-
-// Read decodes the body of r. Pass the returned request to OK.
-func (d Decoding) Read(r *http.Request, into any) (*http.Request, error) {
-	return d.readFrom(r, r.Body, into)
-}
-
-func (d Decoding) readFrom(r *http.Request, from io.ReadCloser, into any) (*http.Request, error) {
+// Read decodes a request's body.
+func (d Decoding) Read(from io.ReadCloser, into any) error {
 	body, err := decode.ReadBody(from, d.maxBytes())
-	if err != nil || d.optional && len(bytes.TrimSpace(body)) == 0 {
-		return r, err
-	}
-	unknown, err := decode.JSON(body, into)
 	switch {
-	case err != nil:
-	case len(unknown) > 0 && d.strict:
-		err = fault.New(fault.InvalidInput, "unknown field %.64q", unknown[0])
-	case len(unknown) > 0 && d.warn:
-		r = r.WithContext(context.WithValue(r.Context(), unknownFields{}, unknown))
+	case err != nil || d.optional && len(bytes.TrimSpace(body)) == 0:
+		return err
+	case d.lenient:
+		_, err = decode.JSON(body, into)
+		return err
 	}
-	return r, err
+	return Unmarshal(body, into)
 }
 
 // OK returns the envelope of a success. requestID is the one in the request's body, if it has one.
 func OK(r *http.Request, requestID string, warnings ...string) client.Envelope {
-	unknown, _ := r.Context().Value(unknownFields{}).([]string)
 	e := roleapi.OK(ResponseID(r, requestID))
-	e.Warnings = append(UnknownFieldWarnings(unknown), warnings...)
+	e.Warnings = warnings
 	return e
 }
 
@@ -103,7 +88,7 @@ func NoBody[Out any](f func(*http.Request) (Out, error)) Handler {
 func JSON[In, Out any](d Decoding, f func(*http.Request, In) (Out, error)) Handler {
 	h := NoBody(func(r *http.Request) (none Out, err error) {
 		var req In
-		if r, _, err = d.ReadCall(r, &req); err != nil {
+		if _, err = d.ReadCall(r, &req); err != nil {
 			return none, err
 		}
 		return f(r, req)

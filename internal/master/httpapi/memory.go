@@ -161,22 +161,21 @@ func (a *account) add(p Pool, n int) {
 
 // Read is d.Read for a body that counts while it arrives, so that slow or simultaneous uploads are bounded too.
 // Afterwards the request counts with what weigh returns.
-func (p Pool) Read(d Decoding, r *http.Request, into any, weigh func() int) (*http.Request, error) {
+func (p Pool) Read(d Decoding, r *http.Request, into any, weigh func() int) error {
 	a, ok := r.Context().Value(accountKey{}).(*account)
 	if !ok {
-		return d.Read(r, into)
+		return d.Read(r.Body, into)
 	}
 	body := &countedBody{ReadCloser: r.Body, account: a, pool: p}
-	r.Body = body
-	r, err := d.Read(r, into)
+	err := d.Read(body, into)
 	if a.release(p, body.held); body.refusal != nil {
 		_, _ = io.CopyN(io.Discard, body.ReadCloser, d.maxBytes()) // a client that still sends would miss the response
-		return r, body.refusal
+		return body.refusal
 	}
 	if err != nil {
-		return r, err
+		return err
 	}
-	return r, p.Reserve(r.Context(), weigh())
+	return p.Reserve(r.Context(), weigh())
 }
 
 // countedBody takes memory from an account for the bytes that are read.

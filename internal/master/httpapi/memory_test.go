@@ -30,8 +30,7 @@ func TestMemoryIsSharedAndReturned(t *testing.T) {
 		during("", func(r *http.Request) {
 			expect(Calls.Reserve(r.Context(), 1<<10), nil)
 			expect(Creates.Reserve(r.Context(), 100<<20), nil)
-			_, err := Calls.Read(Lenient, r, new(string), func() int { return 0 })
-			expect(err, fault.QueueFull)
+			expect(Calls.Read(Lenient, r, new(string), func() int { return 0 }), fault.QueueFull)
 		})
 		if status := during(strings.Repeat("x", 1<<16), func(*http.Request) {}); status != http.StatusTooManyRequests {
 			t.Errorf("large headers got status %d", status)

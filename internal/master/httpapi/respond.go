@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"fmt"
 	"net/http"
 	"time"
 
@@ -16,14 +15,6 @@ const MaxBodyBytes = 1 << 20
 
 // maxStoredError bounds an error message that is stored in a row.
 const maxStoredError = 4096
-
-// UnknownFieldWarnings returns a warning for each ignored field of a request.
-func UnknownFieldWarnings(unknown []string) (list []string) {
-	for _, f := range unknown {
-		list = append(list, fmt.Sprintf("unknown field %q was ignored", f))
-	}
-	return list
-}
 
 // RequestID returns the ID that the middleware gave the request.
 func RequestID(r *http.Request) string { return logs.RequestID(r.Context()) }

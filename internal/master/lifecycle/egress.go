@@ -30,6 +30,9 @@ func (svc *Service) sealPolicy(ctx context.Context, id sandbox.ID, policy *clien
 // secrets. Existing rules pass, so that a policy can still be narrowed after a secret is deleted.
 func (svc *Service) checkPolicy(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, policy *client.NetworkConfig) error {
 	e := egress.WithFilter(netpolicy.ToProto(policy), svc.Egress.CheckNames)
+	if err := egress.CheckUpgrade(ctx, tx, e); err != nil {
+		return err
+	}
 	if netpolicy.NeedsProxy(e) && s.HostID != "" {
 		h, err := sandboxdb.GetHost(ctx, tx, s.HostID)
 		if err != nil {

@@ -35,7 +35,6 @@ type Expirer struct {
 		beginTransition(
 			ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration,
 		) (sandbox.Sandbox, error)
-		pauseAttemptsExhausted(attempts int) bool
 		reconcileState(ctx context.Context, row sandbox.Sandbox, reported *hostpb.Sandbox) error
 	}
 	Hosts    *hostconn.Pool
@@ -181,6 +180,9 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 
 // mayExpire reports whether the timeout of s applies now. A pause loses nothing, so it always does.
 func mayExpire(s sandbox.Sandbox, verdict deletion.Verdict) bool {
+	if s.Retained() {
+		return verdict.AllowsExpiry(s.CreatedAt)
+	}
 	if s.State != sandbox.Running && !s.Idle() {
 		return verdict.TrustsCreate(s.CreatedAt) // A create that is not trusted ends later, as an abandoned one.
 	}
@@ -192,7 +194,7 @@ func mayExpire(s sandbox.Sandbox, verdict deletion.Verdict) bool {
 func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 	return ex.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
-		if err != nil || !s.Expires() || s.Wanted(tx.Now) || s.State.InTransition() {
+		if err != nil || !s.Expires() && !s.Retained() || s.Wanted(tx.Now) || s.State.InTransition() {
 			return err
 		}
 		verdict, err := ex.Deletion.Check(ctx, tx, s.HostID)
@@ -223,6 +225,9 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 			restored := (s.ExpiresAt.Before(verdict.RecoveredAt) || s.ChangedAt.Before(verdict.RecoveredAt)) &&
 				!verdict.Exempts(s.CreatedAt)
 			s.ExpiresAt = verdict.RecoveredAt.Add(s.Lifecycle.Timeout)
+			if s.Retained() {
+				s.ExpiresAt = verdict.RecoveredAt.Add(s.Options.Retention())
+			}
 			if restored && s.ExpiresAt.After(tx.Now) {
 				_, err = sandboxdb.SetTimeout(ctx, tx, s)
 				return err
@@ -231,10 +236,8 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 			return err
 		}
 		s.BeginPause(sandbox.CauseTimeout, false, tx.Now)
-		// The last attempt drops the memory to save the files. The first attempt never does.
-		last := s.Lifecycle.Pending.Failures > 0 && ex.Lifecycle.pauseAttemptsExhausted(s.Lifecycle.Pending.Failures+1)
 		s.ExpiresAt = time.Time{}
-		s.Lifecycle.WithMemory = !last && !s.Options.PausesFilesOnly()
+		s.Lifecycle.WithMemory = !s.Options.PausesFilesOnly()
 		_, err = ex.Lifecycle.beginTransition(ctx, tx, s, sandbox.OnPauseRequested, 0)
 		return err
 	})

@@ -51,7 +51,6 @@ type Config struct {
 	HostStaleAfter    time.Duration
 	CreateTimeout     time.Duration
 	TransitionTimeout time.Duration
-	PauseAttempts     int
 }
 
 // Timings are the intervals and limits of a Service that have no setting.
@@ -109,7 +108,7 @@ func (svc *Service) Routes() []httpapi.Route {
 	return slices.Concat(
 		httpapi.Tagged("sandboxes",
 			httpapi.Write.Route("DELETE", roleapi.PathSandbox, "Delete a sandbox and wait until it is gone.",
-				httpapi.JSON(httpapi.Lenient, svc.serveDelete)),
+				httpapi.JSON(httpapi.Strict, svc.serveDelete)),
 			httpapi.Read.Route("GET", roleapi.PathSandboxList, "List active sandboxes, newest first.", httpapi.NoBody(svc.serveList),
 				httpapi.Boolean("all", "include terminated sandboxes"), httpapi.TenantParam, httpapi.Query("host_id", "filter by host"),
 				httpapi.Query("template_id", "filter by template id or alias"),
@@ -131,36 +130,36 @@ func (svc *Service) Routes() []httpapi.Route {
 		),
 		httpapi.Tagged("lifecycle",
 			httpapi.Write.Route("POST", roleapi.PathSandboxPause, "Pause a sandbox and wait until its state is saved on its host.",
-				httpapi.JSON(httpapi.Warn, svc.servePause)),
+				httpapi.JSON(httpapi.Strict, svc.servePause)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxResume, "Resume a paused sandbox and wait until it is usable.",
-				httpapi.JSON(httpapi.Warn, svc.serveResume)),
+				httpapi.JSON(httpapi.Strict, svc.serveResume)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxUpdate, "Update a sandbox's network policy, ports or labels.",
-				httpapi.JSON(httpapi.Warn, svc.serveUpdate)),
+				httpapi.JSON(httpapi.Strict, svc.serveUpdate)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxGrow, "Give a running sandbox more CPU or memory.",
 				httpapi.JSON(httpapi.Strict, svc.serveResize)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxRotate, "Replace a sandbox's guest and traffic tokens, and return the new ones.",
-				httpapi.JSON(httpapi.Warn, svc.serveRotate)),
+				httpapi.JSON(httpapi.Strict, svc.serveRotate)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxTimeout, "Set a sandbox's idle timeout and the action on expiry.",
-				httpapi.JSON(httpapi.Warn, svc.serveTimeout)),
+				httpapi.JSON(httpapi.Strict, svc.serveTimeout)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxRefresh, "Restart a sandbox's idle timer.",
-				httpapi.JSON(httpapi.Warn, svc.serveRefresh)),
+				httpapi.JSON(httpapi.Strict, svc.serveRefresh)),
 			httpapi.HostToken.Route("POST", roleapi.PathSandboxActivity, "Report sandbox activity. For proxies.",
 				httpapi.JSON(httpapi.Lenient.UpTo(maxActivityBytes), svc.serveActivity)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxSnapshot,
 				"Snapshot a sandbox without stopping it, and wait until the snapshot is ready.",
-				httpapi.JSON(httpapi.Warn, svc.serveSnapshot)),
+				httpapi.JSON(httpapi.Strict, svc.serveSnapshot)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxRollback,
 				"Roll a sandbox back to one of its snapshots and wait until it is usable.",
-				httpapi.JSON(httpapi.Warn, svc.serveRollback)),
+				httpapi.JSON(httpapi.Strict, svc.serveRollback)),
 			httpapi.Read.Route("GET", roleapi.PathSnapshots, "List snapshots in order of creation.", httpapi.NoBody(svc.serveSnapshots),
 				httpapi.Query("sandbox_id", "filter by sandbox"), httpapi.TenantParam, httpapi.OwnParam,
 				httpapi.Query("name_prefix", "filter by the start of the name"), httpapi.LimitParam, httpapi.NextParam),
 			httpapi.Read.Route("GET", roleapi.PathSnapshot, "Get a snapshot.", httpapi.NoBody(svc.serveSnapshotInfo),
 				httpapi.SnapshotParam),
 			httpapi.Write.Route("POST", roleapi.PathSnapshotPersist, "Copy a snapshot to the object store, and wait until it is durable.",
-				httpapi.JSON(httpapi.Warn, svc.serveSnapshotPersist)),
+				httpapi.JSON(httpapi.Strict, svc.serveSnapshotPersist)),
 			httpapi.Write.Route("DELETE", roleapi.PathSnapshot, "Delete a snapshot. Sandboxes created from it are not affected.",
-				httpapi.JSON(httpapi.Lenient, svc.serveSnapshotDelete)),
+				httpapi.JSON(httpapi.Strict, svc.serveSnapshotDelete)),
 		),
 	)
 }

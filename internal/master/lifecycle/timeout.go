@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -104,7 +105,21 @@ func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req client.Ti
 		if err := checkPausable(ctx, tx, *s, req.OnTimeout); err != nil {
 			return err
 		}
-		if req.Timeout != 0 { // A timeout of 0 expires the sandbox now, and leaves its earlier timeout for after a resume.
+		if req.Timeout == 0 && cmp.Or(sandbox.OnTimeout(req.OnTimeout), s.Lifecycle.OnTimeout) != sandbox.Pause {
+			return &fault.Error{
+				Code: fault.InvalidInput, Message: "a timeout of 0 would delete sandbox " + string(id) + " at once",
+				Remedy: "remove the timeout with `never` (-1 in the API), or delete the sandbox",
+			}
+		}
+		if (req.Timeout == spec.NoTimeout || req.OnTimeout != "") && s.Retained() {
+			s.ExpiresAt = time.Time{}
+		}
+		if req.OnTimeout != "" && s.Options.PausedRetention > 0 {
+			if err := sandboxdb.EndRetention(ctx, tx, s); err != nil {
+				return err
+			}
+		}
+		if req.Timeout != 0 { // A timeout of 0 pauses the sandbox now, and leaves its earlier timeout for after a resume.
 			s.Lifecycle.Timeout = spec.Timeout(req.Timeout)
 		}
 		if s.Expires() {
@@ -204,9 +219,4 @@ func (svc *Service) serveActivity(r *http.Request, req roleapi.ActivityRequest) 
 		}
 	}
 	return httpapi.OK(r, ""), nil
-}
-
-// pauseAttemptsExhausted reports whether a timed-out sandbox has reached master.pause_attempts.
-func (svc *Service) pauseAttemptsExhausted(attempts int) bool {
-	return svc.PauseAttempts > 0 && attempts >= svc.PauseAttempts
 }

@@ -3,8 +3,6 @@ package lifecycle
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -103,17 +101,6 @@ func (svc *Service) finishTransitionTx(
 	pending := s.Lifecycle.Pending
 	filesOnly := on == sandbox.OnPauseFailed && s.Lifecycle.WithMemory && !pending.Memory && errors.Is(cause, fault.Unsupported)
 	s, err := svc.applyResult(ctx, tx, s, on, reported, cause)
-	if err == nil && !filesOnly && s.Lifecycle.Pending.CountedFailures > pending.CountedFailures &&
-		svc.pauseAttemptsExhausted(s.Lifecycle.Pending.CountedFailures) {
-		verdict, err := svc.Deletion.Check(ctx, tx, s.HostID)
-		if err != nil || !verdict.AllowsExpiry(s.CreatedAt) || errors.Is(cause, fault.StaleGeneration) {
-			return s, err
-		}
-		// A sandbox can make its own pause fail, and must not outlive its timeout that way.
-		svc.Log.WarnContext(ctx, "failed to pause a timed-out sandbox; deleting it",
-			slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)), slog.String("error", s.Reason))
-		return svc.TerminateTx(ctx, tx, s.ID, sandbox.CauseTimeout, sandbox.ReasonTimeout+": "+s.Reason, 0)
-	}
 	if err != nil || !filesOnly {
 		return s, err
 	}
@@ -180,14 +167,7 @@ func (svc *Service) applyResult(
 		// The timeout still applies: retry the failed pause with exponential backoff.
 		l.Pending.Failures = pending.Failures + 1
 		s.ExpiresAt = tx.Now.Add(backoff.Delay(svc.Timings.PauseMinBackoff, svc.Timings.PauseMaxBackoff, pending.Failures))
-		l.Pending.CountedFailures = pending.CountedFailures
 		l.Pending.RetryUS = s.ExpiresAt.UnixMicro()
-		// An operator can fix a full or failed disk without data loss, and a lost response may have
-		// reported one. The other causes do not prevent the last attempt, which saves only the files.
-		excused := []error{fault.DiskFull, fault.DiskFailed, fault.NestedNetworks, fault.GPUInUse, fault.RuntimeRetired}
-		if isDefinitive(cause) && !slices.ContainsFunc(excused, func(code error) bool { return errors.Is(cause, code) }) {
-			l.Pending.CountedFailures++
-		}
 	}
 	if s, err = sandboxdb.FinishTransition(ctx, tx, s, on, was); err != nil {
 		return s, err

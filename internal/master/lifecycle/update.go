@@ -51,7 +51,7 @@ func (svc *Service) serveUpdate(r *http.Request, req client.SandboxUpdateRequest
 // do.
 func (svc *Service) serveAction(r *http.Request, id sandbox.ID, req client.SandboxUpdateRequest) (resp client.SandboxResponse, err error) {
 	switch {
-	case req.Network != nil || req.Ports != nil || req.Labels != nil:
+	case req.Network != nil || req.Ports != nil || req.AddPort != 0 || req.Labels != nil:
 		return resp, fault.New(fault.InvalidInput, "action %.64q cannot be combined with other changes", req.LegacyAction)
 	case req.LegacyAction == actionPause:
 		return svc.servePause(r, client.PauseRequest{RequestID: req.RequestID, SandboxID: string(id)})
@@ -70,6 +70,9 @@ func checkUpdate(r *client.SandboxUpdateRequest) (err error) {
 			return fault.New(fault.Unsupported, "cube_network_config.allowPublicTraffic can be set only at creation")
 		}
 	}
+	if r.AddPort < 0 || r.AddPort > 65535 || r.AddPort != 0 && r.Ports != nil {
+		return fault.New(fault.InvalidInput, "add_exposed_port %d: must be 1 to 65535, and excludes exposed_ports", r.AddPort)
+	}
 	if r.Ports != nil {
 		for _, p := range *r.Ports {
 			if p < 1 || p > 65535 || len(*r.Ports) > spec.MaxPorts {
@@ -82,7 +85,7 @@ func checkUpdate(r *client.SandboxUpdateRequest) (err error) {
 	if r.Labels != nil {
 		return spec.CheckMetadata(&client.SandboxCreateRequest{Labels: *r.Labels})
 	}
-	if r.Network == nil && r.Ports == nil {
+	if r.Network == nil && r.Ports == nil && r.AddPort == 0 {
 		return fault.New(fault.InvalidInput, "nothing to update: set cube_network_config, exposed_ports, labels or action")
 	}
 	return nil
@@ -93,7 +96,7 @@ func checkUpdate(r *client.SandboxUpdateRequest) (err error) {
 func (svc *Service) updateSandbox(
 	ctx context.Context, id sandbox.ID, req client.SandboxUpdateRequest,
 ) (s sandbox.Sandbox, hostErr, err error) {
-	networkChanged := req.Network != nil || req.Ports != nil
+	networkChanged := req.Network != nil || req.Ports != nil || req.AddPort != 0
 	if req.Network, err = svc.sealPolicy(ctx, id, req.Network); err != nil {
 		return s, nil, err
 	}
@@ -197,6 +200,12 @@ func (svc *Service) changeNetwork(s *sandbox.Sandbox, req client.SandboxUpdateRe
 			n.Ports = append(n.Ports, spec.GuestPort)
 		}
 	}
+	if req.AddPort != 0 && len(n.Ports) > 0 && !slices.Contains(n.Ports, req.AddPort) { // An empty list exposes every port.
+		n.Ports = append(n.Ports, req.AddPort)
+		if len(slices.DeleteFunc(slices.Clone(n.Ports), func(p int32) bool { return p == spec.GuestPort })) > spec.MaxPorts {
+			return fault.New(fault.InvalidInput, "sandbox %s already exposes %d ports, which is the limit", s.ID, spec.MaxPorts)
+		}
+	}
 	e, err := n.DecodeEgress()
 	if err != nil {
 		return err
@@ -207,7 +216,7 @@ func (svc *Service) changeNetwork(s *sandbox.Sandbox, req client.SandboxUpdateRe
 			public = n.Config.AllowPublicTraffic
 		}
 		n.Config = req.Network
-		e = egress.WithFilter(netpolicy.ToProto(req.Network), svc.Egress.CheckNames)
+		e = egress.WithFilter(netpolicy.WithOverrides(netpolicy.ToProto(req.Network), e.GetOverride()), svc.Egress.CheckNames)
 		n.Config.AllowPublicTraffic = public
 	}
 	s.Lifecycle.Revision++

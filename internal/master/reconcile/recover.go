@@ -199,6 +199,9 @@ func (rc *Reconciler) recoverSandbox(
 	}
 	if from.Revision < b.GetNetworkRevision() { // Its current policy is unknown, so deny all egress.
 		s.Lifecycle.Revision = b.GetNetworkRevision() + 1
+		if len(from.ports) == 0 && s.Options.E2B == nil {
+			from.ports = spec.NoPorts
+		}
 		if s.Lifecycle.Network, err = spec.EncodeNetwork(nil, nil, from.ports); err != nil {
 			return nil, err
 		}

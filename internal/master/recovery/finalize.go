@@ -35,9 +35,19 @@ func (svc *Service) serveFinalize(r *http.Request) (client.InstallationResponse,
 	return svc.serveGet(r)
 }
 
+// ignoredSecurityStep is repeated for the sandboxes that masters of 0.6.0 have created since it was applied.
+const ignoredSecurityStep = 50
+
 // Finalize lets the installation write the latest format, and keeps earlier versions from starting.
 func Finalize(ctx context.Context, db *store.Store) error {
 	return db.Update(ctx, func(tx *store.Tx) error {
+		was, err := installdb.Get(ctx, tx)
+		if err == nil && was.FinalizedStep < ignoredSecurityStep {
+			err = tx.RepeatStep(ctx, ignoredSecurityStep)
+		}
+		if err != nil {
+			return err
+		}
 		if changed, err := installdb.Finalize(ctx, tx); !changed {
 			return err
 		}

@@ -23,7 +23,7 @@ func GPU(t *client.ContainerOverride, requested []client.Container) (gpu client.
 
 // CheckTemplateGPU refuses a template whose own settings exclude its cards.
 func CheckTemplateGPU(t *client.ContainerOverride, driver string) error {
-	privileges, _ := Privileges(Security(t, nil)) // CheckSecurity reports invalid ones.
+	privileges, _ := Privileges(TemplateSecurity(t)) // CheckSecurity reports invalid ones.
 	return checkGPUUse(GPU(t, nil), driver, privileges)
 }
 

@@ -16,6 +16,18 @@ const MaxPorts = 64
 
 const GuestPort = 49983 // always exposed, and exempt from MaxPorts
 
+// NoPorts is the list of a sandbox that exposes nothing. An empty list exposes every port, as E2B's clients expect.
+var NoPorts = []int32{GuestPort}
+
+// HostPorts returns the list for a sandbox's host. The proxy alone enforces NoPorts, because a host of 0.6.0 would
+// also refuse forwards to the ports that a list lacks.
+func HostPorts(ports []int32) []int32 {
+	if slices.Equal(ports, NoPorts) {
+		return nil
+	}
+	return ports
+}
+
 // NormalizeNetwork validates a network policy given under its current name or as CubeSandbox's
 // cubevs_context, and returns its canonical form.
 func NormalizeNetwork(current, old *client.NetworkConfig) (one, none *client.NetworkConfig, err error) {

@@ -3,6 +3,7 @@ package spec
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -36,6 +37,8 @@ type Resolved struct {
 	Privileges *hostpb.Privileges // nil for the defaults
 	Mounts     []*hostpb.HostMount
 
+	MergedSecurity bool // The request has changed the template's security context.
+
 	Network  *client.NetworkConfig
 	Egress   *hostpb.Egress // the part of Network that the host enforces
 	Ports    []int32
@@ -50,16 +53,16 @@ type Resolved struct {
 	PreloadKey      string
 }
 
-// Resolve merges an image, a template and a validated request. For the program, the environment and the
-// disk the request wins; for security and labels the template wins; for the size, see Resources. The result may share
-// maps and slices with the arguments.
+// Resolve merges an image, a template and a validated request. For the program, the environment, the
+// disk and the labels the request wins; for the rest, see Security, Resources and netpolicy.Merge. The result
+// may share maps and slices with the arguments.
 func Resolve(image template.ImageConfig, t StoredTemplate, req client.SandboxCreateRequest) (Resolved, error) {
 	r := Resolved{
 		OpenFiles: openFiles(t.Overrides, req.Containers), Resolver: resolver(t.Overrides, req.Containers),
 		Mounts: Mounts(t.Overrides, req.Containers), Network: netpolicy.Merge(t.Network, req.Network),
-		Labels: Overlay(req.Labels, t.Labels), Annotations: req.Annotations, PreloadKey: req.Annotations[client.AnnotationPreloadKey],
+		Labels: Overlay(t.Labels, req.Labels), Annotations: req.Annotations, PreloadKey: req.Annotations[client.AnnotationPreloadKey],
 	}
-	r.Egress = netpolicy.ToProto(r.Network)
+	r.Egress = netpolicy.WithOverrides(netpolicy.ToProto(r.Network), netpolicy.OverrideOf(t.Network, req.Network))
 	if o := t.Overrides; o != nil {
 		r.Probe = Probe(o.Probe)
 		r.Annotations = MergeAnnotations(req.Annotations, o.Annotations)
@@ -106,7 +109,7 @@ func (r *Resolved) HostRequest() *hostpb.CreateSandboxRequest {
 		},
 		Command: r.Command, Envs: r.Envs, WorkingDir: r.WorkingDir, User: r.User,
 		PreferredUser: r.PreferredUser, Probe: probeProto(r.Probe),
-		Privileges: r.Privileges, Mounts: r.Mounts, Egress: r.Egress, ExposedPorts: r.Ports, Resolver: r.Resolver,
+		Privileges: r.Privileges, Mounts: r.Mounts, Egress: r.Egress, ExposedPorts: HostPorts(r.Ports), Resolver: r.Resolver,
 		Downloads: r.Downloads,
 		Metadata:  r.Labels, CheckpointTerms: r.CheckpointTerms, PreloadKey: r.PreloadKey,
 	}
@@ -180,7 +183,12 @@ func (r *Resolved) setEnvs(image template.ImageConfig, t *client.ContainerOverri
 
 // setSecurity sets what depends on the security context: the driver, the user and the privileges.
 func (r *Resolved) setSecurity(image template.ImageConfig, t StoredTemplate, req client.SandboxCreateRequest) (err error) {
-	security := Security(t.Overrides, req.Containers)
+	security, err := Security(t.Overrides, req.Containers)
+	if err != nil {
+		return err
+	}
+	base := TemplateSecurity(t.Overrides)
+	r.MergedSecurity = base != nil && !reflect.DeepEqual(security, base)
 	if r.Driver, err = Driver(cmp.Or(req.Driver, t.Driver), security); err != nil {
 		return err
 	}

@@ -87,19 +87,6 @@ func Driver(requested string, c *client.SecurityContext) (string, error) {
 	}
 }
 
-// Security returns the template's security context, else the request's.
-func Security(t *client.ContainerOverride, requested []client.Container) *client.SecurityContext {
-	if t != nil && t.Security != nil {
-		return t.Security
-	}
-	for _, c := range requested {
-		if c.Security != nil {
-			return c.Security
-		}
-	}
-	return nil
-}
-
 // CheckVolumeMounts validates mounts of host directories.
 func CheckVolumeMounts(list []client.VolumeMount) error {
 	if len(list) > maxVolumes {

@@ -100,21 +100,24 @@ func choices(t *client.ContainerOverride, requested *client.ResourceSpec) *clien
 	return &chosen
 }
 
-// SizeWarnings names the sizes that a create requested and did not get.
-func SizeWarnings(req client.SandboxCreateRequest, got host.Resources) (warnings []string) {
-	const format = "%s %.64s has no effect: the template or snapshot sets %s; resize the sandbox, or build the template with --max-%[1]s"
-	for _, c := range req.Containers {
-		if c.Resources == nil {
-			continue
-		}
-		if n, err := sandbox.MilliCPU(c.Resources.CPU); err == nil && n != got.MilliCPU {
-			warnings = append(warnings, fmt.Sprintf(format, "cpu", c.Resources.CPU, sandbox.FormatCPU(got.MilliCPU)))
-		}
-		if n, err := sandbox.Bytes(c.Resources.Mem, "Mi"); err == nil && n != got.MemBytes {
-			warnings = append(warnings, fmt.Sprintf(format, "memory", c.Resources.Mem, sandbox.FormatBytes(got.MemBytes)))
+// CheckSize rejects a create that would not get a size that it asks for, unless that size is only a default.
+func CheckSize(req client.SandboxCreateRequest, got host.Resources) error {
+	fixed := func(name, requested, actual string) error {
+		return &fault.Error{
+			Code: fault.InvalidInput, Message: fmt.Sprintf("%s %.64s: the template or snapshot sets %s", name, requested, actual),
+			Remedy: "leave the size out and resize the sandbox, or build the template with --max-" + name,
 		}
 	}
-	return warnings
+	for _, c := range req.Containers {
+		q := cmp.Or(c.Resources, &client.ResourceSpec{})
+		if n, err := sandbox.MilliCPU(q.CPU); err == nil && n != got.MilliCPU && !q.DefaultCPU {
+			return fixed("cpu", q.CPU, sandbox.FormatCPU(got.MilliCPU))
+		}
+		if n, err := sandbox.Bytes(q.Mem, "Mi"); err == nil && n != got.MemBytes && !q.DefaultMem {
+			return fixed("memory", q.Mem, sandbox.FormatBytes(got.MemBytes))
+		}
+	}
+	return nil
 }
 
 // WithSize returns a StoredSnapshot with the size that the host reports for the snapshot, which differs

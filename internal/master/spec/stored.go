@@ -102,7 +102,7 @@ func EncodeSnapshot(s sandbox.Sandbox) ([]byte, error) {
 	r.Timeout = nil
 	r.OnTimeout = string(l.OnTimeout)
 	r.AutoResume = l.AutoResume
-	if l.Timeout > 0 {
+	if l.Timeout > 0 && !r.Throwaway {
 		r.Timeout = new(client.Seconds(l.Timeout))
 	}
 	return json.Marshal(r)

@@ -29,6 +29,17 @@ func CheckTimeout(t *int64) error {
 	return nil
 }
 
+// CheckRetention validates the paused_retention of a create.
+func CheckRetention(r client.SandboxCreateRequest) error {
+	switch n := r.PausedRetention; {
+	case n < 0 || n > MaxTimeoutSeconds:
+		return fault.New(fault.InvalidInput, "paused_retention %d: must be 0 to %d seconds", n, int64(MaxTimeoutSeconds))
+	case n > 0 && r.OnTimeout != client.OnTimeoutPause:
+		return fault.New(fault.InvalidInput, "paused_retention requires on_timeout %s", client.OnTimeoutPause)
+	}
+	return nil
+}
+
 // Timeout converts seconds to the stored form, in which zero means no timeout.
 func Timeout(seconds int64) time.Duration {
 	return max(0, time.Duration(seconds)*time.Second)

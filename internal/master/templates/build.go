@@ -76,7 +76,7 @@ func (svc *Service) inherit(ctx context.Context, req *client.FromImageRequest, b
 	}
 	req.WritableLayerSize = cmp.Or(ownDisk, k.WritableLayerSize, req.WritableLayerSize)
 	inheritCapabilities(req, k.Overrides)
-	req.Driver, err = spec.Driver(req.Driver, spec.Security(req.Overrides, nil))
+	req.Driver, err = spec.Driver(req.Driver, spec.TemplateSecurity(req.Overrides))
 	return err
 }
 
@@ -94,10 +94,9 @@ func uploadsOf(b *client.BuildSpec) []string {
 	return refs
 }
 
-// applyBuildResult adds a build's EXPOSE and HEALTHCHECK to its job's request, where the request
-// has no such setting.
+// applyBuildResult adds a build's HEALTHCHECK to its job's request, unless the request has a probe.
 func applyBuildResult(ctx context.Context, tx *store.Tx, j *template.Job, rep roleapi.JobReport) error {
-	if len(rep.ExposedPorts) == 0 && rep.Probe == nil {
+	if rep.Probe == nil {
 		return nil
 	}
 	k, err := spec.DecodeTemplate(j.Request)
@@ -105,15 +104,10 @@ func applyBuildResult(ctx context.Context, tx *store.Tx, j *template.Job, rep ro
 		return err
 	}
 	k.Submitted = submittedDigest(j.Request)
-	if len(k.ExposedPorts) == 0 {
-		k.ExposedPorts = rep.ExposedPorts
-	}
-	if rep.Probe != nil {
-		k.Overrides = cmp.Or(k.Overrides, &client.ContainerOverride{})
-		k.Overrides.Probe = cmp.Or(k.Overrides.Probe, rep.Probe)
-	}
-	if err := cmp.Or(checkPorts(&k.FromImageRequest), spec.CheckProbe(k.Overrides)); err != nil {
-		return fmt.Errorf("the image's EXPOSE, HEALTHCHECK or ready command: %w", err)
+	k.Overrides = cmp.Or(k.Overrides, &client.ContainerOverride{})
+	k.Overrides.Probe = cmp.Or(k.Overrides.Probe, rep.Probe)
+	if err := spec.CheckProbe(k.Overrides); err != nil {
+		return fmt.Errorf("the image's HEALTHCHECK or ready command: %w", err)
 	}
 	if j.Request, err = json.Marshal(k); err != nil {
 		return err

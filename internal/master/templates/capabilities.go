@@ -14,7 +14,7 @@ import (
 
 // confinedCapabilities returns the capabilities that a template adds with runsc_only or microvm_only.
 func confinedCapabilities(req client.FromImageRequest) []string {
-	security := spec.Security(req.Overrides, nil)
+	security := spec.TemplateSecurity(req.Overrides)
 	if spec.OnlyDriver(security) == "" {
 		return nil
 	}
@@ -53,7 +53,7 @@ func checkCapabilities(ctx context.Context, tx *store.Tx, req client.FromImageRe
 // inheritCapabilities gives a build the confined capabilities of its base, whose start command
 // needs them, and the base's memory. The build's own settings take precedence.
 func inheritCapabilities(req *client.FromImageRequest, base *client.ContainerOverride) {
-	if spec.OnlyDriver(spec.Security(base, nil)) == "" {
+	if spec.OnlyDriver(spec.TemplateSecurity(base)) == "" {
 		return
 	}
 	o := copyOf(req.Overrides)

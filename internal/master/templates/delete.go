@@ -34,7 +34,7 @@ const (
 
 func (svc *Service) serveTemplateDelete(w http.ResponseWriter, r *http.Request) {
 	var req client.TemplateDeleteRequest
-	r, _, err := httpapi.Lenient.ReadCall(r, &req)
+	_, err := httpapi.Strict.ReadCall(r, &req)
 	if err == nil && req.TemplateID == "" {
 		err = fault.New(fault.InvalidInput, "template_id is required")
 	}

@@ -336,6 +336,6 @@ func (gc *Collector) ifOrphaned(ctx context.Context, id template.ArtifactID, fn 
 func (gc *Collector) Routes() []httpapi.Route {
 	return httpapi.Tagged("templates",
 		httpapi.Operator.Route("POST", roleapi.PathTemplateGC, "Garbage collects unused artifacts, or lists them in a dry run.",
-			httpapi.JSON(httpapi.Optional, gc.serveGC)),
+			httpapi.JSON(httpapi.Strict.OrAbsent(), gc.serveGC)),
 	)
 }

@@ -21,18 +21,18 @@ import (
 
 // readFromImage reads a build request: either JSON, or a multipart form with the JSON and a custom
 // guest agent. It also returns the unknown JSON fields.
-func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req client.FromImageRequest, unknown []string, err error) {
+func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req client.FromImageRequest, err error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // an invalid type is treated as JSON
 	if kind != "multipart/form-data" {
-		unknown, err = serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
+		err = httpapi.Strict.Read(r.Body, &req)
 		if err == nil && req.EnvdSHA256 != "" {
 			err = fault.New(fault.InvalidInput, "envd_sha256 is set by the server: upload the program as the envd part of a form")
 		}
-		return req, unknown, err
+		return req, err
 	}
 	done, err := svc.beginUpload(w, r)
 	if err != nil {
-		return req, nil, err
+		return req, err
 	}
 	defer func() { err = errors.Join(err, done(err == nil)) }()
 	limit := int64(svc.MaxEnvdMiB) << 20
@@ -40,7 +40,7 @@ func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req c
 	r.Body = http.MaxBytesReader(nil, r.Body, limit+2*httpapi.MaxBodyBytes)
 	form, err := r.MultipartReader()
 	if err != nil {
-		return req, nil, fault.Wrap(fault.InvalidInput, err, "form")
+		return req, fault.Wrap(fault.InvalidInput, err, "form")
 	}
 	var program, sum string
 	seen := map[string]bool{}
@@ -50,33 +50,33 @@ func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req c
 			break
 		}
 		if err != nil {
-			return req, nil, fault.Wrap(fault.InvalidInput, err, "form")
+			return req, fault.Wrap(fault.InvalidInput, err, "form")
 		}
 		name := part.FormName()
 		if seen[name] {
-			return req, nil, fault.New(fault.InvalidInput, "form: duplicate part %.100q", name)
+			return req, fault.New(fault.InvalidInput, "form: duplicate part %.100q", name)
 		}
 		seen[name] = true
 		switch name {
 		case "request":
-			unknown, err = serve.ReadJSONWarn(&http.Request{Body: part}, httpapi.MaxBodyBytes, &req)
+			err = httpapi.Strict.Read(part, &req)
 		case "envd":
 			program, sum, err = readEnvd(part, limit)
 		default:
 			err = fault.New(fault.InvalidInput, "form: unknown part %.100q; expected request (JSON) and envd", name)
 		}
 		if err != nil {
-			return req, nil, err
+			return req, err
 		}
 	}
 	if !seen["request"] || !seen["envd"] {
-		return req, nil, fault.New(fault.InvalidInput, "form: the parts request (JSON) and envd are required")
+		return req, fault.New(fault.InvalidInput, "form: the parts request (JSON) and envd are required")
 	}
 	if err := template.CheckGuest(strings.NewReader(program), runtime.GOARCH); err != nil {
-		return req, nil, err
+		return req, err
 	}
 	req.Envd, req.EnvdSHA256 = program, sum // overrides the client's value
-	return req, unknown, nil
+	return req, nil
 }
 
 // beginUpload waits for an upload slot and sets a read deadline, because an agent is large and its

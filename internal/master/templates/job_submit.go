@@ -40,8 +40,8 @@ const (
 )
 
 func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
-	req, unknown, err := svc.readFromImage(w, r)
-	warnings := httpapi.UnknownFieldWarnings(unknown)
+	req, err := svc.readFromImage(w, r)
+	var warnings []string
 	if err == nil {
 		if req.Wait {
 			warnings = append(warnings, "wait has no effect: poll the job instead")
@@ -81,7 +81,7 @@ func normalizeSpec(r *client.FromImageRequest) error {
 		return err
 	}
 	var err error
-	if r.Driver, err = spec.Driver(r.Driver, spec.Security(r.Overrides, nil)); err != nil {
+	if r.Driver, err = spec.Driver(r.Driver, spec.TemplateSecurity(r.Overrides)); err != nil {
 		return err
 	}
 	if r.Alias != "" {

@@ -48,7 +48,7 @@ func (svc *Service) serveTags(w http.ResponseWriter, r *http.Request, change tag
 	var err error
 	if change != nil {
 		transact = svc.DB.UpdateWithRetry
-		if err = serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req); err == nil && len(req.Tags) == 0 {
+		if err = httpapi.Strict.OrAbsent().Read(r.Body, &req); err == nil && len(req.Tags) == 0 {
 			err = fault.New(fault.InvalidInput, "tags is empty")
 		}
 	}

@@ -26,20 +26,20 @@ import (
 func (svc *Service) Routes() []httpapi.Route {
 	return httpapi.Tagged("volumes",
 		httpapi.Write.Route("POST", roleapi.PathVolume, "Create a volume, or return the one with the same name and size.",
-			httpapi.JSON(httpapi.Warn, svc.serveCreate)),
+			httpapi.JSON(httpapi.Strict, svc.serveCreate)),
 		httpapi.Read.Route("GET", roleapi.PathVolume, "Get a volume.", httpapi.NoBody(svc.serveGet), httpapi.Required("name")),
 		httpapi.Read.Route("GET", roleapi.PathVolumes, "List volumes by tenant and name.",
 			httpapi.NoBody(svc.serveList), httpapi.TenantParam,
 			httpapi.OwnParam, httpapi.LimitParam, httpapi.NextParam),
 		httpapi.Write.Route("POST", roleapi.PathVolumePersist,
 			"Copy a volume that no sandbox holds to the object store, and wait until it is durable.",
-			httpapi.JSON(httpapi.Warn, svc.servePersist)),
+			httpapi.JSON(httpapi.Strict, svc.servePersist)),
 		httpapi.Write.Route("POST", roleapi.PathVolumeRestore,
 			"Make a lost volume available with the contents of its outdated durable copy.",
-			httpapi.JSON(httpapi.Warn, svc.serveRestore)),
+			httpapi.JSON(httpapi.Strict, svc.serveRestore)),
 		httpapi.Write.Route("DELETE", roleapi.PathVolume,
 			"Delete a volume that no sandbox or snapshot uses, and wait until its data is removed.",
-			httpapi.JSON(httpapi.Lenient, svc.serveDelete)),
+			httpapi.JSON(httpapi.Strict, svc.serveDelete)),
 	)
 }
 

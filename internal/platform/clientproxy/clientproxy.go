@@ -15,6 +15,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
+	"github.com/paddock-dev/paddock/internal/platform/plainhttp"
 	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
@@ -52,7 +53,18 @@ func Through(direct *http.Client, proxyURL string) *http.Client {
 	return &through
 }
 
-// unusable is the transport of a client whose proxy is configured wrongly.
+// ForKey is Through for a client that sends a key to address. Unless insecure is set, each request of the result
+// fails if the key would leave this machine without TLS.
+func ForKey(direct *http.Client, address, proxyURL string, insecure bool) *http.Client {
+	through := Through(direct, proxyURL)
+	if _, broken := through.Transport.(unusable); broken || insecure || !plainhttp.Exposes(address, proxyURL) {
+		return through
+	}
+	return &http.Client{Transport: unusable{errors.New("others on the network could read the key, because the address does not use TLS; " +
+		"use https://, or on a network that you trust set " + plainhttp.Variable + "=true")}}
+}
+
+// unusable is the transport of a client that must not connect.
 type unusable struct{ reason error }
 
 func (u unusable) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -120,7 +120,6 @@ func (c *Config) checkMaster(k *checker) {
 	k.require((m.KubernetesNamespace == "") == (m.KubernetesCredentials == ""), "master.kubernetes_namespace", m.KubernetesNamespace, "must be set together with master.kubernetes_credentials")
 	k.require(len(m.KubernetesNamespace) <= 63 && strings.Trim(m.KubernetesNamespace, "abcdefghijklmnopqrstuvwxyz0123456789-") == "", "master.kubernetes_namespace", m.KubernetesNamespace, "must be at most 63 characters of a-z, 0-9 and '-'")
 	k.oneOf("master.domain_filter", m.DomainFilter, "auto", "names", "addresses")
-	k.between("master.pause_attempts", m.PauseAttempts, 0, 10_000)
 	k.between("master.distribute_workers", m.DistributeWorkers, 1, 256)
 }
 
@@ -242,7 +241,7 @@ func (c *Config) checkCubelet(k *checker) {
 	k.between("cubelet.warm.max_total", l.Warm.MaxTotal, 0, 10_000)
 	k.between("cubelet.warm.memory_mib", l.Warm.MemoryMiB, 0, 1<<30)
 	l.Warm.checkTemplates(k)
-	k.oneOf("cubelet.microvm.accel", l.MicroVM.Accel, "auto", "kvm", "tcg")
+	k.oneOf("cubelet.microvm.accel", l.MicroVM.Accel, "kvm", "tcg")
 	k.between("cubelet.microvm.booted_templates", l.MicroVM.BootedTemplates, 0, 10_000)
 	k.positive("cubelet.start_timeout", l.StartTimeout)
 	k.oneOf("cubelet.on_stop", l.OnStop, "keep", "pause", "kill")

@@ -117,7 +117,6 @@ type Master struct {
 	HostStaleAfter     time.Duration `yaml:"host_stale_after" env:"PADDOCK_HOST_STALE_AFTER" doc:"time without a heartbeat after which a host is no longer scheduled on"`
 	CreateTimeout      time.Duration `yaml:"create_timeout" env:"PADDOCK_CREATE_TIMEOUT" doc:"timeout for creating a sandbox"`
 	TransitionTimeout  time.Duration `yaml:"life_timeout" env:"PADDOCK_LIFE_TIMEOUT" preferred:"transition_timeout,PADDOCK_TRANSITION_TIMEOUT" doc:"timeout for a pause, resume, rollback or snapshot; after it, the host continues the operation and the master polls for the result"`
-	PauseAttempts      int           `yaml:"pause_attempts" env:"PADDOCK_PAUSE_ATTEMPTS" doc:"consecutive failed pauses after which a timed-out sandbox is deleted; the last attempt saves files only; 0: retry forever"`
 	DistributeTimeout  time.Duration `yaml:"distribute_timeout" env:"PADDOCK_DISTRIBUTE_TIMEOUT" doc:"timeout for distributing one artifact to one host"`
 	DistributeWorkers  int           `yaml:"distribute_workers" env:"PADDOCK_DISTRIBUTE_WORKERS" doc:"number of hosts that receive an artifact concurrently"`
 	FetchTimeout       time.Duration `yaml:"fetch_timeout" env:"PADDOCK_FETCH_TIMEOUT" doc:"how long a create waits for its host to fetch an on-demand template, in addition to create_timeout"`
@@ -201,7 +200,7 @@ type ImagePolicy struct {
 
 // MicroVM configures the microvm runtime driver.
 type MicroVM struct {
-	Accel     string `yaml:"accel" env:"PADDOCK_MICROVM_ACCEL" doc:"kvm; tcg (emulation, which is slow and not a security boundary); or auto: kvm if QEMU can use it, otherwise tcg"`
+	Accel     string `yaml:"accel" env:"PADDOCK_MICROVM_ACCEL" doc:"kvm, or tcg for emulation, which is slow and not a security boundary"`
 	QEMU      string `yaml:"qemu" env:"PADDOCK_MICROVM_QEMU" doc:"path, or name in PATH, of QEMU for x86-64; it must be executable by every user. With the default value, qemu/qemu-system-x86_64 next to the paddock binary is used if it exists"`
 	KernelDir string `yaml:"kernel_dir" env:"PADDOCK_MICROVM_KERNEL_DIR" doc:"directory with the guest kernel's vmlinuz and modules/; empty: microvm next to the paddock binary"`
 	Init      string `yaml:"init" env:"PADDOCK_MICROVM_INIT" doc:"path of the microVM init program; empty: paddock-vminit next to the paddock binary"`

@@ -12,6 +12,7 @@ import (
 // TLS configures encryption for all listeners, and the authentication of roles and hosts.
 type TLS struct {
 	Enabled       bool          `yaml:"enabled" env:"PADDOCK_TLS" doc:"serve and call only TLS, and identify hosts by certificate instead of auth.host_token; set it on every role"`
+	InsecureHTTP  bool          `yaml:"insecure_http" env:"PADDOCK_INSECURE_HTTP" doc:"without tls.enabled, let roles listen and call beyond loopback, so that keys and tokens cross the network unencrypted; the CLI and the Python SDK read the same variable"`
 	CAFile        string        `yaml:"ca_file" env:"PADDOCK_TLS_CA_FILE" doc:"PEM certificates of the cluster's CA; empty: secrets/tls/ca.crt in the data directory, which the master generates and a join downloads"`
 	CAKeyFile     string        `yaml:"ca_key_file" env:"PADDOCK_TLS_CA_KEY_FILE" doc:"private key of the first certificate in ca_file, with which this process issues certificates; never give it to a cubelet"`
 	Names         []string      `yaml:"names" env:"PADDOCK_TLS_NAMES" doc:"further DNS names and IP addresses at which users reach this process, for the certificate that Paddock issues"`

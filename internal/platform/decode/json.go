@@ -13,15 +13,20 @@ import (
 
 // JSON decodes one JSON value into the pointer v, as json.Unmarshal does. A struct
 // tag such as max:"10" limits the entries of a list or map. The tag strict:"true"
-// marks security settings: an unknown field anywhere in them is an error, unless the
-// tag except lists its name.
+// marks security settings: an unknown field anywhere in them is an error.
 //
 // It returns the dotted paths of up to 16 fields that v does not have, sorted. Its
 // error is a fault.InvalidInput, and a *FieldError if the text is valid JSON.
-func JSON(text []byte, v any) (unknown []string, err error) {
+func JSON(text []byte, v any) (unknown []string, err error) { return JSONExcept(text, v, nil) }
+
+// Ignorable reports whether a field that the target lacks may be left out. It gets the field's dotted path and its value.
+type Ignorable func(path, value []byte) bool
+
+// JSONExcept is JSON that neither rejects nor returns the unknown fields that are ignorable.
+func JSONExcept(text []byte, v any, ignorable Ignorable) (unknown []string, err error) {
 	target := reflect.ValueOf(v)
 	root := cached(target.Type(), typeShape)
-	s, err := scanJSON(text, root)
+	s, err := scanJSON(text, root, ignorable)
 	slices.Sort(s.unknown)
 	if err != nil {
 		return s.unknown, err

@@ -17,7 +17,7 @@ const reflectionOverhead = 96
 // fields. Its error is a fault.InvalidInput.
 func ProtoJSON(text []byte, m proto.Message) error {
 	d := m.ProtoReflect().Descriptor()
-	s, err := scanJSON(text, cached(d, messageShape))
+	s, err := scanJSON(text, cached(d, messageShape), nil)
 	if err != nil {
 		return err
 	}

@@ -28,10 +28,11 @@ const (
 type scan struct {
 	cursor
 	budget
-	path    []step
-	unknown []string
-	name    [maxName]byte // scratch space
-	dotted  []byte        // scratch space
+	path      []step
+	unknown   []string
+	ignorable Ignorable     // may be nil
+	name      [maxName]byte // scratch space
+	dotted    []byte        // scratch space
 }
 
 // step is one level of the path to the current value.
@@ -47,8 +48,8 @@ type scope struct {
 	max              []int
 }
 
-func scanJSON(text []byte, root *shape) (*scan, error) {
-	s := &scan{cursor: cursor{text: text}, budget: budget{input: len(text)}, path: make([]step, 0, 8)}
+func scanJSON(text []byte, root *shape, ignorable Ignorable) (*scan, error) {
+	s := &scan{cursor: cursor{text: text}, budget: budget{input: len(text)}, ignorable: ignorable, path: make([]step, 0, 8)}
 	if err := checkSyntax(text); err != nil {
 		return s, err
 	}
@@ -99,13 +100,9 @@ func (s *scan) object(of *shape, in scope) error {
 		s.path[at].key = key
 		s.used += keyCost(key)
 		i, known := of.field(s.short(key))
-		if !known && in.strict != nil && !slices.Contains(in.strict.except, string(s.short(key))) {
-			return s.fail(len(s.path), "is not a field that this version knows, and it may restrict access; correct its name, remove it or upgrade the server")
-		}
 		if !known {
-			s.noteUnknown()
-			if s.skip(); s.exceeded() {
-				return s.fail(s.longest(), s.problem())
+			if err := s.skipUnknown(in); err != nil {
+				return err
 			}
 			continue
 		}
@@ -204,14 +201,23 @@ func (s *scan) short(key []byte) []byte {
 	return unquote(key, s.name[:])
 }
 
-func (s *scan) noteUnknown() {
-	if len(s.unknown) == maxUnknown {
-		return
+// skipUnknown skips the value of a field that the target does not have.
+func (s *scan) skipUnknown(in scope) error {
+	value := s.skip()
+	if len(s.unknown) < maxUnknown || in.strict != nil {
+		s.dotted = s.appendPath(s.dotted[:0], len(s.path), false)
+		switch {
+		case s.ignorable != nil && s.ignorable(s.dotted, value):
+		case in.strict != nil:
+			return s.fail(len(s.path), "is not a field that this version knows, and it may restrict access; correct its name, remove it or upgrade the server")
+		case !slices.ContainsFunc(s.unknown, func(known string) bool { return known == string(s.dotted) }):
+			s.unknown = append(s.unknown, string(s.dotted))
+		}
 	}
-	s.dotted = s.appendPath(s.dotted[:0], len(s.path), false)
-	if !slices.ContainsFunc(s.unknown, func(known string) bool { return known == string(s.dotted) }) {
-		s.unknown = append(s.unknown, string(s.dotted))
+	if s.exceeded() {
+		return s.fail(s.longest(), s.problem())
 	}
+	return nil
 }
 
 // appendPath appends the first depth steps of the path.

@@ -47,10 +47,9 @@ type shape struct {
 type field struct {
 	name   []byte
 	shape  *shape
-	index  []int    // for reflect.Value.FieldByIndex
-	max    []int    // entries of a list or map, then of those nested in it
-	strict bool     // unknown fields in it are errors
-	except []string // unless they have one of these names
+	index  []int // for reflect.Value.FieldByIndex
+	max    []int // entries of a list or map, then of those nested in it
+	strict bool  // unknown fields in it are errors
 }
 
 // field finds a field as encoding/json does: exactly, or else ignoring case.
@@ -155,7 +154,7 @@ func (s *shape) addFields(t reflect.Type, outer []int, seen map[reflect.Type]*sh
 		}
 		s.add(field{
 			name: []byte(name), shape: inner, index: index, max: limits(f),
-			strict: f.Tag.Get("strict") == "true", except: strings.FieldsFunc(f.Tag.Get("except"), func(r rune) bool { return r == ',' }),
+			strict: f.Tag.Get("strict") == "true",
 		})
 	}
 }

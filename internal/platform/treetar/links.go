@@ -37,7 +37,7 @@ const (
 type LinkGuard struct {
 	// LeaveOut omits those links instead.
 	LeaveOut bool
-	// Outside receives the links that Unpack has created and that lead outside the target.
+	// Outside receives the links that Unpack has left out, or has created although they lead outside the target.
 	Outside []Link
 }
 
@@ -102,6 +102,7 @@ func (u *unpacker) createLinks(ctx context.Context) error {
 	for i, name := range names {
 		h, unsafe := u.held[name], walks[i].outside || walks[i].unstable
 		if unsafe && u.o.Guard.LeaveOut {
+			u.o.Guard.Outside = append(u.o.Guard.Outside, Link{name, h.Linkname})
 			continue
 		}
 		err := u.parents(name, false)

@@ -30,7 +30,7 @@ func TestGuardFindsWhereLinksLead(t *testing.T) {
 		for _, link := range guard.Outside {
 			reported = append(reported, link.Name)
 		}
-		if got := strings.Join(reported, " "); leaveOut && got != "" || !leaveOut && got != outside {
+		if got := strings.Join(reported, " "); leaveOut && got != strings.Replace(outside, "viaold", "unstable viaold", 1) || !leaveOut && got != outside {
 			t.Errorf("leaveOut=%v reports %q", leaveOut, got)
 		}
 		for _, name := range strings.Fields(safe + " old") {

@@ -84,9 +84,9 @@ func (s *Runner) UploadUser(target *hostpb.WriteFileTarget) string {
 	return s.spec.User
 }
 
-// ExposedPort returns a port of a running sandbox if callers may reach it. A generation of 0
-// matches any.
-func (c *Cubelet) ExposedPort(id string, generation int64, port int32) (*Runner, guestclient.Port, error) {
+// ExposedPort returns a port of a running sandbox if the caller may reach it.
+func (c *Cubelet) ExposedPort(to *hostpb.ForwardTarget) (*Runner, guestclient.Port, error) {
+	id, generation, port := to.GetSandboxId(), to.GetGeneration(), to.GetPort()
 	i, err := c.FindRunning(id)
 	if err != nil {
 		return nil, guestclient.Port{}, err
@@ -97,7 +97,7 @@ func (c *Cubelet) ExposedPort(id string, generation int64, port int32) (*Runner,
 	case generation != 0 && max(e.Generation, 1) != generation: // a stored 0 is the first generation
 		return nil, guestclient.Port{}, fault.New(fault.StaleGeneration,
 			"sandbox %s: requested generation %d does not match its current generation %d", id, generation, e.Generation)
-	case len(e.Ports) > 0 && port != guestclient.GuestPort && !slices.Contains(e.Ports, port):
+	case !to.GetAnyPort() && len(e.Ports) > 0 && port != guestclient.GuestPort && !slices.Contains(e.Ports, port):
 		return nil, guestclient.Port{}, fault.New(fault.PortNotOpen, "port %d of sandbox %s is not exposed", port, id)
 	default:
 		return i, guestclient.Port{

@@ -26,7 +26,7 @@ func (g *Guest) target(username, path string) (string, account, error) {
 	return full, u, err
 }
 
-// servePaths reports where a user's relative paths start, and where that user's commands start by default.
+// servePaths reports a user's home directory, and where that user's commands start by default.
 func (g *Guest) servePaths(w http.ResponseWriter, r *http.Request) {
 	home, u, err := g.target(r.URL.Query().Get("username"), "~")
 	if err != nil {

@@ -12,9 +12,10 @@ func Authorize(p auth.Principal, c, approved *client.NetworkConfig) error {
 	if p.Grants.PrivateNetworks {
 		return nil
 	}
-	exempt := addressRules(approved).Private()
-	for _, n := range addressRules(c).Private() {
-		if !exempt.Covers(n) {
+	exempt, _ := addressRules(approved).Listed()
+	opened, _ := addressRules(c).Listed()
+	for _, n := range opened {
+		if len(subtract(n, exempt)) > 0 {
 			return p.MissingGrant("allowing the private network "+n.String(), "private_networks")
 		}
 	}

@@ -109,6 +109,9 @@ func FromProto(r *hostpb.Egress) (*Policy, error) {
 	if policy.AllowNames, err = parseDomains(names); err != nil {
 		return nil, err
 	}
+	if policy.Override, err = parseOverride(r); err != nil {
+		return nil, err
+	}
 	policy.DenyNames, err = parseDomains(r.GetDenyNames())
 	return policy, err
 }

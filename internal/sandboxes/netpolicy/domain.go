@@ -1,7 +1,6 @@
 package netpolicy
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
@@ -32,8 +31,18 @@ func ParseDomain(s string) (d Domain, ok bool) {
 func (d Domain) Wildcard() bool { return strings.HasPrefix(string(d), "*.") }
 
 // In reports whether one of the patterns matches d.
-func (d Domain) In(patterns []Domain) bool {
-	return slices.ContainsFunc(patterns, func(p Domain) bool {
-		return p == d || p.Wildcard() && strings.HasSuffix(string(d), string(p[1:]))
-	})
+func (d Domain) In(patterns []Domain) bool { return d.bestMatch(patterns...) > 0 }
+
+// bestMatch ranks the most specific of the patterns that match d, or returns 0 if none does. A wildcard
+// ranks by its length, and below the name itself.
+func (d Domain) bestMatch(patterns ...Domain) (rank int) {
+	for _, p := range patterns {
+		if p == d {
+			return maxDomain + 1
+		}
+		if p.Wildcard() && strings.HasSuffix(string(d), string(p[1:])) {
+			rank = max(rank, len(p))
+		}
+	}
+	return rank
 }

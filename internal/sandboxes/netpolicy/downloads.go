@@ -1,9 +1,6 @@
 package netpolicy
 
 import (
-	"net/netip"
-	"slices"
-
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
@@ -44,9 +41,4 @@ func ParseDownloads(task string, live []string) (*Downloads, error) {
 // Freezes reports whether requests for a name are recorded or replayed.
 func (p Policy) Freezes(name Domain) bool {
 	return p.Downloads != nil && name != "" && !name.In(p.Downloads.Live) && !p.Inject.Covers(name)
-}
-
-// ListsAddress reports whether the allow list has a network with ip. 0.0.0.0/0 only means the internet, and does not count.
-func (p Policy) ListsAddress(ip netip.Addr) bool {
-	return slices.ContainsFunc(p.Allow, func(n netip.Prefix) bool { return n.Bits() > 0 && n.Contains(ip) })
 }

@@ -25,25 +25,26 @@ func ParseEndpoint(s string) (e Endpoint, ok bool) {
 	return Endpoint{name, uint16(port)}, ok && err == nil && port != 0 && port != 53
 }
 
-// PortsOf returns the ports that AllowPorts has for name.
+// PortsOf returns the ports that AllowPorts opens for name. A port makes an entry more specific than a denial of the same domain.
 func (p Policy) PortsOf(name Domain) (ports []uint16) {
+	denied := name.bestMatch(p.DenyNames...)
 	for _, e := range p.AllowPorts {
-		if name.In([]Domain{e.Name}) {
+		if name.bestMatch(e.Name) >= max(denied, 1) {
 			ports = append(ports, e.Port)
 		}
 	}
 	return ports
 }
 
-// Lists reports whether the allow list has name, either without a port or with this one.
+// Lists reports whether the allow list opens name, either without a port or with this one.
 func (p Policy) Lists(name Domain, port uint16) bool {
-	return name.In(p.AllowNames) || slices.Contains(p.PortsOf(name), port)
+	return p.ListsName(name) || slices.Contains(p.PortsOf(name), port)
 }
 
 // ListsEndpoint is Lists for text of the form NAME:PORT.
 func (p Policy) ListsEndpoint(s string) bool {
 	e, ok := ParseEndpoint(s)
-	return e.Name.In(p.AllowNames) || ok && p.Lists(e.Name, e.Port)
+	return p.ListsName(e.Name) || ok && p.Lists(e.Name, e.Port)
 }
 
 // malformedEntry explains why s is no entry of the list in field.

@@ -17,19 +17,24 @@ import (
 // No policy allows access to the host, other sandboxes, link-local and cloud metadata addresses, the
 // control plane's addresses, or its ports in private networks. A private
 // network is reachable only through an Allow entry that lies within it; neither Internet nor a wider entry
-// includes it. Allow takes precedence over Deny.
+// includes it.
+//
+// Of the entries that match a destination, the most specific one decides. A name is more specific than a network,
+// and a denial wins a tie.
 type Policy struct {
 	Internet bool              `json:"internet,omitempty"` // every public address
 	Allow    outbound.Networks `json:"allow,omitempty"`
 	Deny     outbound.Networks `json:"deny,omitempty"`
 	// AllowNames allow the public addresses that the sandbox resolves them to. DenyNames do not resolve
-	// and, except for wildcards, their addresses are blocked. AllowNames take precedence.
+	// and, except for wildcards, their addresses are blocked.
 	AllowNames []Domain `json:"allow_names,omitempty"`
 	DenyNames  []Domain `json:"deny_names,omitempty"`
 	// AllowPorts are like AllowNames, for one TCP port each.
 	AllowPorts []Endpoint `json:"allow_ports,omitempty"`
-	DNS        DNS        `json:"-"`
-	Upstream   Upstream   `json:"-"`
+	// Override limits where the names from the sandbox's template may lead.
+	Override Override `json:"override,omitzero"`
+	DNS      DNS      `json:"-"`
+	Upstream Upstream `json:"-"`
 	// CheckNames enforces domains by Host and SNI on ports 80 and 443, instead of by address.
 	CheckNames bool  `json:"check_names,omitempty"`
 	Inject     Rules `json:"inject,omitempty"`
@@ -66,35 +71,26 @@ func (p Policy) AllowsNames() bool { return len(p.AllowNames)+len(p.AllowPorts) 
 // AllowsByDefault reports whether public addresses are reachable unless denied.
 func (p Policy) AllowsByDefault() bool {
 	all := func(n netip.Prefix) bool { return n.Bits() == 0 }
-	return slices.ContainsFunc(p.Allow, all) || p.Internet && !slices.ContainsFunc(p.Deny, all)
+	return (p.Internet || slices.ContainsFunc(p.Allow, all)) && !slices.ContainsFunc(p.Deny, all)
 }
 
-// Denies reports whether name is denied and not also allowed without a port.
-func (p Policy) Denies(name Domain) bool {
-	return name.In(p.DenyNames) && !name.In(p.AllowNames)
+// ListsName reports whether an entry without a port allows name, and is more specific than any that denies it.
+func (p Policy) ListsName(name Domain) bool {
+	return name.bestMatch(p.AllowNames...) > name.bestMatch(p.DenyNames...)
+}
+
+// Denies reports whether name is denied, apart from the ports that PortsOf returns.
+func (p Policy) Denies(name Domain) bool { return name.In(p.DenyNames) && !p.ListsName(name) }
+
+// deniesAllowedName reports whether a denied domain overrides an entry of AllowNames.
+func (p Policy) deniesAllowedName() bool {
+	return slices.ContainsFunc(p.DenyNames, func(name Domain) bool { return name.In(p.AllowNames) })
 }
 
 // Resolves reports whether a query for name may leave the host.
 func (p Policy) Resolves(name Domain) bool {
-	return name.In(p.AllowNames) || len(p.PortsOf(name)) > 0 || !p.Denies(name) && (p.AllowsByDefault() || !p.AllowsNames())
+	return p.ListsName(name) || len(p.PortsOf(name)) > 0 || !p.Denies(name) && (p.AllowsByDefault() || !p.AllowsNames())
 }
 
 // DeniesAll reports whether p denies all egress.
 func (p Policy) DeniesAll() bool { return !p.Internet && len(p.Allow) == 0 && !p.AllowsNames() }
-
-// Reaches reports whether p's address rules allow ip. It ignores names and ports.
-func (p Policy) Reaches(ip netip.Addr) bool {
-	switch {
-	case !ip.Is4() || outbound.Blocked.Contains(ip):
-		return false
-	case outbound.Intranets.Contains(ip):
-		return p.Private().Contains(ip)
-	}
-	return p.Allow.Contains(ip) || p.Internet && !p.Deny.Contains(ip)
-}
-
-// Private returns the entries of Allow that open private addresses. The firewall admits, and
-// Authorize checks, exactly these.
-func (p Policy) Private() outbound.Networks {
-	return slices.DeleteFunc(slices.Clone(p.Allow), func(n netip.Prefix) bool { return !outbound.Intranets.Covers(n) })
-}

@@ -81,3 +81,12 @@ func TestSetupLiftsOnlyTheAgentsAllowList(t *testing.T) {
 		t.Errorf("a setup with one domain: %+v", got)
 	}
 }
+
+func TestATemplateDoesNotApproveWhatItDenies(t *testing.T) {
+	template := &client.NetworkConfig{AllowOut: []string{"10.0.0.0/8"}, DenyOut: []string{"10.1.0.0/16"}}
+	for entry, approved := range map[string]bool{"10.2.0.1": true, "10.1.0.1": false, "10.1.0.0/16": false} {
+		if err := Authorize(auth.Principal{}, allow(entry), template); (err == nil) != approved {
+			t.Errorf("%s: %v", entry, err)
+		}
+	}
+}

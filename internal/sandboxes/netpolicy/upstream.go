@@ -39,7 +39,7 @@ func Placeholder(name Domain) netip.Addr {
 // Proxied reports whether the sandbox's TCP connections to ports 80 and 443 pass its host's egress proxy.
 func (p Policy) Proxied() bool {
 	leaves := p.AllowsByDefault() || p.AllowsNames() || len(p.Allow) > len(p.Private())
-	return !p.DeniesAll() && (len(p.Inject) > 0 || p.Downloads != nil || p.CheckNames && p.HasNames() || p.Upstream.All && leaves)
+	return !p.DeniesAll() && (len(p.Inject) > 0 || p.Downloads != nil || p.CheckNames && p.HasNames() || p.deniesAllowedName() || p.Upstream.All && leaves)
 }
 
 // AllowsName reports whether p allows a name on a port without listing its address.
@@ -61,9 +61,9 @@ func (p Policy) Bypasses(name Domain, port uint16) bool {
 }
 
 // DeniesPublicNetworks reports whether a public address can be denied although p allows by default.
-func (p Policy) DeniesPublicNetworks() bool {
-	return !slices.ContainsFunc(p.Allow, func(n netip.Prefix) bool { return n.Bits() == 0 }) &&
-		slices.ContainsFunc(p.Deny, func(n netip.Prefix) bool {
-			return n.Addr().Is4() && !outbound.Intranets.Covers(n) && !outbound.Blocked.Covers(n)
-		})
+func (p Policy) DeniesPublicNetworks() bool { return slices.ContainsFunc(p.Deny, isPublic) }
+
+// isPublic reports whether n has public addresses.
+func isPublic(n netip.Prefix) bool {
+	return n.Addr().Is4() && !outbound.Intranets.Covers(n) && !outbound.Blocked.Covers(n)
 }

@@ -200,6 +200,13 @@ func (p *Proxy) reject(w http.ResponseWriter, r *http.Request, t target, rej rej
 func (p *Proxy) resolve(r *http.Request, t target) (roleapi.Route, *rejection) {
 	ctx := r.Context()
 	route, err := p.routes.getOrStale(ctx, t.id)
+	// A request for a new URL can arrive before the event of its port does. It gets a route that is newer than itself, and
+	// the wait keeps anonymous callers from flooding the master.
+	if err == nil && notExposed(route, t.port) != nil && backoff.Sleep(ctx, closedPortTTL) == nil {
+		if fresh, err := p.routes.getFresh(ctx, t.id, closedPortTTL); err == nil {
+			route = fresh
+		}
+	}
 	if err == nil && route.E2B && runsCodeWithAPIKey(r, t.port) {
 		err = p.exchangeAPIKey(r, route)
 	}

@@ -30,6 +30,7 @@ const (
 	unwatchedTTL    = 2 * time.Second // while the change feed is down
 	notFoundTTL     = time.Second
 	pausedTTL       = 250 * time.Millisecond // for requests without a token to a paused E2B sandbox
+	closedPortTTL   = 50 * time.Millisecond  // for requests to a port that is not exposed
 	maxRoutes       = 50_000
 	maxUnknown      = 4096 // cached IDs of no sandbox, in addition
 	watchTimeout    = 20 * time.Second

@@ -54,12 +54,11 @@ type Transition struct {
 	Loss     Loss  `json:"loss,omitempty"`
 	WantedUS int64 `json:"wanted_us,omitempty"` // see Sandbox.Wanted
 
-	Memory          bool       `json:"memory,omitempty"`     // fail the pause if memory cannot be saved
-	Snapshot        SnapshotID `json:"snapshot,omitempty"`   // the snapshot to roll back to
-	FilesOnly       bool       `json:"files_only,omitempty"` // resume from the files, without the saved memory
-	Failures        int        `json:"tries,omitempty"`      // consecutive failed pauses on timeout
-	CountedFailures int        `json:"strikes,omitempty"`    // the failures that count towards deleting the sandbox
-	RetryUS         int64      `json:"retry_us,omitempty"`   // the expiry set by the last failure, in Unix microseconds
+	Memory    bool       `json:"memory,omitempty"`     // fail the pause if memory cannot be saved
+	Snapshot  SnapshotID `json:"snapshot,omitempty"`   // the snapshot to roll back to
+	FilesOnly bool       `json:"files_only,omitempty"` // resume from the files, without the saved memory
+	Failures  int        `json:"tries,omitempty"`      // consecutive failed pauses on timeout
+	RetryUS   int64      `json:"retry_us,omitempty"`   // the expiry set by the last failure, in Unix microseconds
 
 	Move Move `json:"move,omitzero"`
 
@@ -82,7 +81,7 @@ func (t Transition) TimedOut(expiry time.Time) Transition {
 	if expiry.UnixMicro() != t.RetryUS {
 		return Transition{}
 	}
-	return Transition{Failures: t.Failures, CountedFailures: t.CountedFailures}
+	return Transition{Failures: t.Failures}
 }
 
 // SnapshotID identifies a snapshot. The master generates it from SnapshotPrefix and 24 hex digits.

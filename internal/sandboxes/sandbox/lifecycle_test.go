@@ -9,8 +9,8 @@ import (
 
 func TestActivityResetsPauseFailures(t *testing.T) {
 	retry := time.UnixMicro(1e15)
-	w := sandbox.Transition{Failures: 9, CountedFailures: 8, RetryUS: retry.UnixMicro()}
-	if got := w.TimedOut(retry); got != (sandbox.Transition{Failures: 9, CountedFailures: 8}) {
+	w := sandbox.Transition{Failures: 9, RetryUS: retry.UnixMicro()}
+	if got := w.TimedOut(retry); got != (sandbox.Transition{Failures: 9}) {
 		t.Errorf("unused: %+v", got)
 	}
 	if got := w.TimedOut(retry.Add(time.Second)); got != (sandbox.Transition{}) {

@@ -42,9 +42,9 @@ func (s *Sandbox) End(cause Cause, reason string) {
 }
 
 // StayPaused makes an ordinary pause of a paused sandbox, as if cause had paused it.
-func (s *Sandbox) StayPaused(cause Cause) {
+func (s *Sandbox) StayPaused(cause Cause, now time.Time) {
 	s.Lifecycle.Pending = Transition{Cause: cause, PausedBy: cause, Loss: s.Loss(), Evicted: s.Evicted()}
-	s.ExpiresAt = time.Time{}
+	s.startRetention(now)
 }
 
 // MarkDamaged records damage that a check has found in a sleeping sandbox. Its timeout must not delete what is intact.

@@ -3,16 +3,17 @@ package sandbox
 import (
 	"encoding/json"
 	"slices"
+	"time"
 )
 
-// Options are the parts of a sandbox's create request that later decisions depend on. They never change. Only the
-// request is stored, so the JSON names are those of the API.
+// Options are the parts of a sandbox's create request that later decisions depend on. Only the request is stored, so the JSON names are those of the API.
 type Options struct {
-	IdlePauseMS int64         `json:"idle_pause_ms"` // 0: the sandbox has no idle pause
-	Namespace   string        `json:"namespace"`     // the queue in which its create took turns
-	Origin      SnapshotID    `json:"snapshot_id"`   // the snapshot that it was created from, even after a rollback to another
-	Volumes     []VolumeMount `json:"named_volumes"`
-	E2B         *E2BOptions   `json:"e2b"` // nil unless it was created through E2B's API
+	IdlePauseMS     int64         `json:"idle_pause_ms"`    // 0: the sandbox has no idle pause
+	PausedRetention int64         `json:"paused_retention"` // in seconds; 0: a pause by its timeout lasts forever
+	Namespace       string        `json:"namespace"`        // the queue in which its create took turns
+	Origin          SnapshotID    `json:"snapshot_id"`      // the snapshot that it was created from, even after a rollback to another
+	Volumes         []VolumeMount `json:"named_volumes"`
+	E2B             *E2BOptions   `json:"e2b"` // nil unless it was created through E2B's API
 }
 
 // VolumeMount is a volume that a sandbox mounts.
@@ -29,6 +30,8 @@ type VolumeMount struct {
 type Downloads struct {
 	Task string   `json:"task"`
 	Live []string `json:"live"`
+
+	InternetByDefault bool `json:"internet_by_default"`
 }
 
 // HasRecording reports whether the sandbox records or replays its downloads.
@@ -59,6 +62,9 @@ func (s *Sandbox) SetRequest(request []byte) {
 
 // HasDeadline reports whether the sandbox's timeout is a deadline, which its use does not postpone.
 func (o Options) HasDeadline() bool { return o.E2B != nil && !o.E2B.CubeSandbox }
+
+// Retention returns how long the sandbox is kept once its timeout has paused it, or 0 for no limit.
+func (o Options) Retention() time.Duration { return time.Duration(o.PausedRetention) * time.Second }
 
 // PausesFilesOnly reports whether a pause by the sandbox's timeout saves no memory.
 func (o Options) PausesFilesOnly() bool { return o.E2B != nil && o.E2B.PauseFilesOnly }

@@ -124,6 +124,11 @@ func (s Sandbox) Phase() Phase {
 // Expires reports whether the sandbox's timeout is running.
 func (s Sandbox) Expires() bool { return s.Phase().Rule().Expires }
 
+// Retained reports whether the sandbox's timeout has paused it for a limited time, after which it is deleted.
+func (s Sandbox) Retained() bool {
+	return s.Options.PausedRetention > 0 && s.State == Paused && !s.Idle() && s.Lifecycle.Pending.PausedBy == CauseTimeout
+}
+
 // WakesOnUse reports whether a command, a file transfer or a connection resumes the sandbox.
 func (s Sandbox) WakesOnUse() bool {
 	wake, by := s.Phase().Rule().Wake, s.Lifecycle.Pending.PausedBy

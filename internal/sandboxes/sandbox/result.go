@@ -65,14 +65,14 @@ func (s Sandbox) Apply(r Result, now time.Time) Sandbox {
 		l.Snapshot = t.Snapshot
 	}
 	if r.paused() {
-		s.applyPaused(r, t)
+		s.applyPaused(r, t, now)
 	} else {
 		s.applyRunning(r, t, now)
 	}
 	return s
 }
 
-func (s *Sandbox) applyPaused(r Result, t Transition) {
+func (s *Sandbox) applyPaused(r Result, t Transition, now time.Time) {
 	l, next := &s.Lifecycle, &s.Lifecycle.Pending
 	s.IP = ""
 	l.SavedBytes = r.SavedBytes
@@ -92,7 +92,15 @@ func (s *Sandbox) applyPaused(r Result, t Transition) {
 	case r.On == OnPaused:
 		next.PausedBy = t.Why()
 	}
+	s.startRetention(now)
+}
+
+// startRetention sets the expiry of a sandbox whose ordinary pause begins.
+func (s *Sandbox) startRetention(now time.Time) {
 	s.ExpiresAt = time.Time{}
+	if s.Options.PausedRetention > 0 && s.Lifecycle.Pending.PausedBy == CauseTimeout && s.Loss() == LossNone {
+		s.ExpiresAt = now.Add(s.Options.Retention())
+	}
 }
 
 func (s *Sandbox) applyRunning(r Result, t Transition, now time.Time) {

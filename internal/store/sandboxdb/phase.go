@@ -60,12 +60,13 @@ func StayPaused(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sand
 		e.Reason = string(cause)
 	}
 	e.Detail["cause"] = string(cause)
-	s.StayPaused(cause)
+	s.StayPaused(cause, tx.Now)
 	pending, err := marshalPending(s)
 	if err != nil {
 		return s, err
 	}
-	s, err = updateWithEvent(ctx, tx, s, e, `wish = ?, reason = ?, expires_us = 0`, pending, []byte(fault.Clip(s.Reason, maxReason)))
+	s, err = updateWithEvent(ctx, tx, s, e, `wish = ?, reason = ?, expires_us = ?`,
+		pending, []byte(fault.Clip(s.Reason, maxReason)), micros(s.ExpiresAt))
 	if err != nil {
 		return s, err
 	}

@@ -335,6 +335,22 @@ func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 		tx.Now.UnixMicro(), micros(s.ExpiresAt), s.Lifecycle.Timeout.Microseconds(), string(s.Lifecycle.OnTimeout), s.Lifecycle.AutoResume)
 }
 
+// EndRetention removes paused_retention from a sandbox's stored request.
+func EndRetention(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox) error {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(s.Request, &fields); err != nil {
+		return err
+	}
+	delete(fields, "paused_retention")
+	request, err := json.Marshal(fields)
+	if err != nil {
+		return err
+	}
+	s.SetRequest(request)
+	*s, err = updateSandbox(ctx, tx, *s, `request = ?`, request)
+	return err
+}
+
 // updateSandbox sets columns if the row still has the state and version of s.
 func updateSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, set string, args ...any) (sandbox.Sandbox, error) {
 	err := tx.ExecVersioned(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET version = version + 1, changed_us = ?, `+set+` WHERE id = ?

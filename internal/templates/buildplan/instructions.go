@@ -13,7 +13,7 @@ import (
 )
 
 // maxPorts is how many ports of each protocol EXPOSE records. The others make no difference, because
-// a template with that many leaves every port reachable.
+// EXPOSE opens no port.
 const maxPorts = 1024
 
 // eval applies an instruction to s. It parses the node again because expansion works in place.

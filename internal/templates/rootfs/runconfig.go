@@ -60,11 +60,8 @@ func (im *Image) Warnings(exposed []int) (list []string) {
 			tcp = append(tcp, p)
 		}
 	}
-	switch {
-	case len(tcp) > 0 && len(exposed) == 0:
-		warn("ExposedPorts %s: EXPOSE does not set the template's exposed ports, so every TCP port is reachable; list ports with --expose-port to restrict them, or to reach a server on loopback", quoteList(tcp))
-	case len(tcp) > 0:
-		warn("ExposedPorts %s: not reachable, because the template exposes other ports; add them with --expose-port", quoteList(tcp))
+	if len(tcp) > 0 {
+		warn("ExposedPorts %s: EXPOSE opens no port; to serve one through the proxy, pass --expose-port, or ask for its URL", quoteList(tcp))
 	}
 	if len(other) > 0 {
 		warn("ExposedPorts %s: only TCP ports are reachable from outside a sandbox", quoteList(other))

@@ -58,8 +58,8 @@ func TestConfigWarnings(t *testing.T) {
 	}{
 		{config: v1.Config{Entrypoint: []string{""}, Hostname: "h", Tty: true, ArgsEscaped: true, Shell: []string{"bash"}, Healthcheck: &v1.HealthConfig{Test: []string{"NONE"}}}},
 		{config: v1.Config{ExposedPorts: set("80/tcp", "81")}, exposed: []int{80, 81}},
-		{config: v1.Config{ExposedPorts: set("80/tcp")}, want: []string{`"80/tcp": EXPOSE does not set`}},
-		{config: v1.Config{ExposedPorts: set("80/tcp", "81/tcp", "53/udp")}, exposed: []int{80}, want: []string{`ExposedPorts "81/tcp": not reachable`, `"53/udp": only TCP`}},
+		{config: v1.Config{ExposedPorts: set("80/tcp")}, want: []string{`"80/tcp": EXPOSE opens no port`}},
+		{config: v1.Config{ExposedPorts: set("80/tcp", "81/tcp", "53/udp")}, exposed: []int{80}, want: []string{`ExposedPorts "81/tcp": EXPOSE opens no port`, `"53/udp": only TCP`}},
 		{
 			config: v1.Config{
 				Volumes: set("/a\x1b"), Env: []string{"A=", "BARE"}, Healthcheck: &v1.HealthConfig{Test: []string{"CMD", "true"}},

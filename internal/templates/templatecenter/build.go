@@ -244,9 +244,6 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 			return err
 		}
 		local, progress = "oci:"+dir, rep.eventAfterSteps
-		if len(req.ExposedPorts) == 0 {
-			req.ExposedPorts = built.ports
-		}
 	}
 	im, err := rootfs.Resolve(ctx, rootfs.Request{
 		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Verified: local != "", Blobs: c.uploadedBlobs(j.job.Tenant, req.SourceImageRef),
@@ -275,7 +272,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 		return err
 	}
 	rep.identify(im.Digest, spec)
-	settings := roleapi.JobReport{SpecFingerprint: spec, Warnings: append(built.warnings, im.Warnings(req.ExposedPorts)...), ExposedPorts: built.ports, Probe: built.probe}
+	settings := roleapi.JobReport{SpecFingerprint: spec, Warnings: append(built.warnings, im.Warnings(req.ExposedPorts)...), Probe: built.probe}
 	for _, w := range settings.Warnings {
 		rep.logf("warning: %s", w)
 	}
@@ -303,7 +300,7 @@ func (c *Center) buildAndReport(ctx context.Context, j claim, im *rootfs.Image, 
 			return err
 		}
 		done.TemplateID, done.SpecFingerprint, done.Warnings = string(j.job.TemplateID), settings.SpecFingerprint, settings.Warnings
-		done.ExposedPorts, done.Probe = settings.ExposedPorts, settings.Probe
+		done.Probe = settings.Probe
 		rep.close()
 		if err := fail.Point("templatecenter.before_built"); err != nil {
 			return err

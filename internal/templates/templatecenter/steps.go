@@ -6,8 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -26,13 +24,10 @@ import (
 const (
 	// stepAttempts bounds how often a build starts over because it lost its sandbox or a cached layer.
 	stepAttempts = 3
-	// maxExposed is how many ports a template can expose.
-	maxExposed = 3
 )
 
 // stepsResult is what the steps of a build add to its template.
 type stepsResult struct {
-	ports    []int
 	probe    *client.Probe
 	warnings []string
 	users    map[string]uint32
@@ -82,22 +77,7 @@ func (c *Center) trySteps(ctx context.Context, j claim, req client.FromImageRequ
 		return res, err
 	}
 	res = stepsResult{probe: im.Probe(), warnings: im.Warnings, users: im.Users}
-	if req.Build.Dockerfile != "" {
-		res.ports = tcpPorts(im.Config.ExposedPorts)
-	}
 	return res, writeBuiltImage(dir, im)
-}
-
-// tcpPorts returns the TCP ports of EXPOSE, or none if a template cannot list them all.
-func tcpPorts(exposed []string) (ports []int) {
-	for _, p := range exposed {
-		if n, err := strconv.ParseUint(strings.TrimSuffix(p, "/tcp"), 10, 16); err == nil && n > 0 && !slices.Contains(ports, int(n)) {
-			if ports = append(ports, int(n)); len(ports) > maxExposed {
-				return nil
-			}
-		}
-	}
-	return ports
 }
 
 // ociConfig returns the parts of c that a template keeps in its image.

@@ -121,3 +121,17 @@ func (t *txn) sharedNetwork(ctx context.Context, owner, name string) (*client.Ne
 	}
 	return request.Network, nil
 }
+
+// keepDenials is netpolicy.KeepDenials for the policies of a prior run and of the one that resumes it.
+func keepDenials(prior, own string) (string, error) {
+	replaced, err := netpolicy.Decode(prior)
+	if err != nil || own == "" || replaced == nil || len(replaced.DenyOut) == 0 {
+		return own, err
+	}
+	policy, err := netpolicy.Decode(own)
+	if err != nil {
+		return own, err
+	}
+	text, err := json.Marshal(netpolicy.KeepDenials(replaced, policy))
+	return string(text), err
+}

@@ -92,6 +92,9 @@ func (c *StartRun) inherit(ctx context.Context, t *txn) (prior *workspace.Run, e
 		if err != nil {
 			return nil, err
 		}
+		if c.Network, err = keepDenials(prior.Options.Network, c.Network); err != nil {
+			return nil, err
+		}
 		if err := c.Inherit(prior, p); err != nil {
 			return nil, err
 		}

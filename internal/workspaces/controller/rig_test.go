@@ -104,7 +104,7 @@ func (r *rig) startController(name, lease string) (c *Controller, stop func()) {
 	settings.Lease = lease
 	c = must(New(Deps{
 		Config: settings, LeaseTime: time.Hour, Cloud: conn, Metrics: prometheus.NewRegistry(),
-		Master: client.New("http://master", "key", client.WithHTTPClient(&http.Client{Transport: r.master}), client.WithRetryTime(0)),
+		Master: client.New("http://master", "key", client.WithInsecureHTTP(), client.WithHTTPClient(&http.Client{Transport: r.master}), client.WithRetryTime(0)),
 		Log:    slog.New(slog.NewTextHandler(r.Output(), nil)).With("controller", name),
 	}))(r)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -141,7 +141,7 @@ func (a *assembly) populate(ctx context.Context, m *member) error {
 	return nil
 }
 
-// addSubmodule checks out a submodule. One that cannot be fetched stays an empty directory, with a warning.
+// addSubmodule checks out a submodule. One that its server or the upload lacks stays an empty directory, with a warning.
 func (a *assembly) addSubmodule(ctx context.Context, parent *member, s gitsource.Submodule) error {
 	m := &member{gitDir: path.Join(parent.gitDir, "modules", s.Name), route: a.top().route, parent: parent}
 	m.Path = path.Join(parent.Path, s.Path)
@@ -162,13 +162,11 @@ func (a *assembly) addSubmodule(ctx context.Context, parent *member, s gitsource
 		}
 	}
 	if isDiskFull(err) {
-		err = errDiskTooSmall
+		return fmt.Errorf("submodule %s: %w", m.Path, err)
 	}
 	a.warnf("Submodule %s is not checked out: %s.", m.Path, reasonOf(err))
 	return nil
 }
-
-var errDiskTooSmall = errors.New("the sandbox's disk is too small; pass a larger --disk")
 
 func (a *assembly) checkSubmodule(m *member, s gitsource.Submodule) error {
 	overlaps := func(other string) bool {

@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"math"
@@ -72,7 +73,7 @@ func (a *assembly) downloadLFS(ctx context.Context, m *member, tree gitsource.Tr
 		switch _, err := a.files.Stat(d.dir + f.Pointer.Path()); {
 		case err == nil:
 		case f.Size > space:
-			d.problems[f.OID] = errDiskTooSmall.Error()
+			return fmt.Errorf("LFS file %s: %w", path.Join(m.Path, f.Path), unix.ENOSPC)
 		default:
 			space -= f.Size
 			d.queue = append(d.queue, nodelink.LFSObject(f.Pointer))

@@ -31,7 +31,8 @@ type summary struct {
 	OtherRefs     []string      `json:"otherRefs,omitempty"` // the first names of the work outside the branch
 	OtherRefCount int           `json:"otherRefCount,omitempty"`
 	Unfinished    string        `json:"unfinished,omitempty"`
-	Warning       string        `json:"warning,omitempty"`    // names files that the Revision lacks
+	Warning       string        `json:"warning,omitempty"` // names files that the Revision lacks
+	Incomplete    bool          `json:"incomplete,omitempty"`
 	PatchBytes    int           `json:"patchBytes,omitempty"` // size of the previous line, if that is a patchRecord
 
 	patches []string
@@ -53,7 +54,7 @@ func diffArgs(revisions []string, format ...string) []string {
 func (d *delivery) summarize(ctx context.Context, s snapshot) *summary {
 	sum := &summary{
 		At: time.Now().UTC().Format(time.RFC3339), Seq: d.session.progress().events, Type: "changes", Files: []changedFile{},
-		Unfinished: s.unfinished, Warning: s.warning,
+		Unfinished: s.unfinished, Warning: s.warning, Incomplete: s.incomplete,
 	}
 	// A resumed run may build on an older commit than its base.
 	if s.base != "" && s.commit != s.base && !sum.addDiff(ctx, d.scratchGit(s.store), s.base+"..."+s.commit) {

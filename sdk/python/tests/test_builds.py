@@ -35,9 +35,9 @@ def test_a_dockerfile(client: Client, tmp_path: Path) -> None:
     with client.create(word) as box:
         assert box.run("echo $A $(id -u) * $(cat made); test -e .dockerignore").stdout == f"1 1000 kept made {word} 5\n"
         assert (box.info.milli_cpu, box.info.mem_bytes, box.info.disk_bytes) == (500, 128 << 20, 256 << 20)
-    with pytest.raises(InvalidError, match="no effect"):
+    with pytest.raises(InvalidError, match="CPU|cpu"):
         client.create(word, cpu=1, labels={"case": word})
-    with pytest.raises(InvalidError, match="sets the user"):
+    with pytest.raises(InvalidError, match="user"):
         client.create(word, user="root", labels={"case": word})
     assert client.sandboxes(labels={"case": word}) == []
     client.create(word, user="1000:1000", cpu=0.5).delete()

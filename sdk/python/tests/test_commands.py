@@ -3,7 +3,7 @@ import io
 import random
 
 import pytest
-from support import Relay, unique, until_gone
+from support import IMAGE, Relay, unique, until_gone
 
 from paddock_sandbox import Client, CommandError, CommandTimeoutError, InvalidError, Sandbox
 
@@ -41,6 +41,18 @@ def test_timeout(box: Sandbox, relay: Relay, cut: bool) -> None:
 def test_output_beyond_the_limit_keeps_its_end(box: Sandbox) -> None:
     result = box.run("head -c 5000000 /dev/zero; echo end", max_output=6)
     assert (result.stdout_bytes, result.truncated) == (b"\0\0end\n", True)
+
+
+def test_output_is_whole_or_an_error(box: Sandbox) -> None:
+    with pytest.raises(CommandError, match="output_lost") as failed:
+        box.run(f"head -c {(16 << 20) + 1} /dev/zero")
+    assert failed.value.result.truncated
+
+
+def test_files_and_commands_start_in_one_directory(client: Client) -> None:
+    with client.create(image=IMAGE, cwd="/tmp") as box:
+        box.write("main", "new")
+        assert box.run("cat main /tmp/main").stdout == "newnew"
 
 
 def test_conversation_in_many_small_messages(box: Sandbox) -> None:

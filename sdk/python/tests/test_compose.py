@@ -66,6 +66,7 @@ def test_only_named_variables_leave_and_only_some_rebuild(monkeypatch: pytest.Mo
       b: {build: {args: {ARGUMENT: }}}"""
     for name in "TAG", "KEY", "LITERAL", "ESCAPED", "ARGUMENT", "UNRELATED":
         monkeypatch.setenv(name, "1")
+    monkeypatch.setenv(access.VARIABLES, "TAG,KEY,ARGUMENT,UNRELATED")
     first = Project(None, [text], {"OF_TASK": "1"})
     assert set(first.environment) == {"TAG", "KEY", "ARGUMENT", "OF_TASK"}
     rebuilt = {name for name in first.environment if Project(None, [text], {name: "2"}).images() != first.images()}
@@ -154,9 +155,7 @@ def test_variables_of_other_files_must_be_listed(text: str, files: dict[str, str
 def test_the_list_of_variables(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TOKEN", "secret")
     needs, settings = "services: {a: {image: $TOKEN}}", {"solution": {"env": {"A": "${TOKEN}"}}}
-    (warning,) = project(tmp_path, needs).warnings()
-    assert "TOKEN" in warning and access.check_task(tmp_path, settings) == [warning]
-    monkeypatch.setenv(access.VARIABLES, "")
+    monkeypatch.delenv(access.VARIABLES, raising=False)
     with pytest.raises(InvalidError, match="does not list: TOKEN"):
         _ = project(tmp_path, needs).environment
     with pytest.raises(InvalidError, match="does not list: TOKEN"):

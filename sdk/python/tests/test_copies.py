@@ -139,7 +139,7 @@ def test_no_series_of_downloads_leaves_an_outside_link_that_is_unmarked_or_unwan
             entries = [("d/file", FILE, ""), *map(entry, draw.sample(["a", "b", "c", "d/a", "d/b"], 3))]
             tree = unpack(archive_of(*entries), target, outside_links=wanted)
             outside = {name for name in names(target) if (target / name).exists() and not (target / name).resolve().is_relative_to(target)}
-            assert outside & {name for name, _, _ in entries} <= tree.left_outside.keys()
+            assert not (wanted and tree.left_out)
             assert wanted or not outside
             reported += len(outside)
             for name in outside:

@@ -5,9 +5,7 @@ import inspect
 import io
 import random
 import re
-import sys
 import threading
-import warnings
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -23,7 +21,6 @@ from paddock_sandbox import (
     NotFoundError,
     Output,
     PaddockError,
-    PaddockWarning,
     Result,
     Sandbox,
     UnavailableError,
@@ -100,8 +97,6 @@ def test_the_start_commands_port_and_log(client: Client, box: Sandbox) -> None:
     ) as app:
         with pytest.raises(WaitTimeoutError, match="8080"):
             app.wait_for_port(8080, timeout=0.3)
-        with pytest.raises(PaddockError, match="does not expose port 1"):
-            app.wait_for_port(1)
         followed = app.logs(follow=True)
         assert [next(followed), next(followed)] == ["one", "two"]
         app.write("/go", "")
@@ -129,21 +124,6 @@ def test_exists_mkdir_and_remove(box: Sandbox) -> None:
 
 def test_templates(client: Client, box: Sandbox) -> None:
     assert box.info.template_id in [template.template_id for template in client.templates()]
-
-
-def test_a_relative_path_warns_only_where_commands_start_elsewhere(client: Client, box: Sandbox) -> None:
-    with client.create(image=IMAGE, cwd="/app") as app:
-        with pytest.warns(PaddockWarning, match="means /root/main.py, but commands start in /app") as seen:
-            app.write("main.py", "")
-        assert seen[0].filename == __file__ or sys.version_info < (3, 12)
-        with pytest.warns(PaddockWarning, match="means /root,"):
-            assert app.run("pwd", cwd=".").stdout == "/root\n"
-        with warnings.catch_warnings():
-            warnings.simplefilter("error", PaddockWarning)
-            assert app.exists("~/main.py") and app.exists("/root/main.py")
-    with client.create(image=IMAGE, cwd="/root") as at_home, warnings.catch_warnings():
-        warnings.simplefilter("error", PaddockWarning)
-        at_home.write("main.py", "")
 
 
 def test_a_result_shows_its_output() -> None:

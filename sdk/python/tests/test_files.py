@@ -29,7 +29,6 @@ def describe(root: Path) -> dict[str, object]:
     return {name: os.readlink(p) if p.is_symlink() else (p.stat().st_mode, p.is_file() and p.read_bytes()) for name, p in paths.items()}
 
 
-@pytest.mark.filterwarnings("ignore:the download left symbolic links")
 def test_a_tree_returns_unchanged(box: Sandbox, tmp_path: Path) -> None:
     source, remote = tmp_path / "source", f"/tmp/{unique()}"
     (source / "empty").mkdir(parents=True)
@@ -40,8 +39,11 @@ def test_a_tree_returns_unchanged(box: Sandbox, tmp_path: Path) -> None:
     (source / "absolute").symlink_to("/missing")
     for _ in range(2):  # the second copy replaces the first
         box.upload(source, remote, user="guest")
-        box.download(remote, tmp_path / "copy")
+        box.download(remote, tmp_path / "copy", outside_links=True)
         assert describe(tmp_path / "copy") == describe(source)
+    with pytest.warns(UserWarning, match="left out .* absolute -> /missing"):
+        box.download(remote, tmp_path / "safe")
+    assert [link.name for link in (tmp_path / "safe").iterdir() if link.is_symlink()] == ["link"]
     assert box.run(["stat", "-c", "%u", f"{remote}/run.sh"]).stdout == "1000\n"
     box.upload(source / "run.sh", f"{remote}/empty")
     box.download(f"{remote}/empty/run.sh", tmp_path)

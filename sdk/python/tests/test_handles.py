@@ -9,7 +9,6 @@ import pickle
 import socket
 import subprocess
 import sys
-import warnings
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 import pytest
@@ -112,20 +111,15 @@ def test_a_forward_ends_with_its_event_loop(box: Sandbox) -> None:
 
 def test_keep(client: Client, box: Sandbox) -> None:
     name = unique()
-    with warnings.catch_warnings():
-        warnings.simplefilter("error", PaddockWarning)
-        with client.create(image=IMAGE, name=name, reuse=True, keep=True) as first:
-            pass
-        with client.create(image=IMAGE, name=name, reuse=True) as second, client.get(name, keep=True):
-            assert second.id == first.id
-        with pytest.raises(PaddockWarning), client.get(name):  # As an error, the warning must also prevent the delete.
-            pass
+    with client.create(image=IMAGE, name=name, reuse=True, labels={"case": name}) as first:
+        pass
+    with client.create(image=IMAGE, name=name, reuse=True) as second, client.get(name), client.sandboxes(labels={"case": name})[0]:
+        assert second.id == first.id
     assert not [cleanup for cleanup in _owed if first.id in cleanup.subject]
-    with pytest.warns(PaddockWarning, match=f"will delete sandbox {name}.*keep=True") as seen, client.get(name):
+    with client.get(name, keep=False):
         assert status(first) == "RUNNING"
     assert status(first) == "TERMINATED"
-    assert seen[0].filename == __file__ or sys.version_info < (3, 12)
-    with pytest.warns(PaddockWarning, match="will not find it again"), client.create(image=IMAGE, name=name, reuse=True) as third:
+    with client.create(image=IMAGE, name=name, reuse=True, keep=False) as third:
         pass
     assert status(third) == "TERMINATED"
 

@@ -27,6 +27,13 @@ def test_the_login_of_the_cli(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, r
         Client()
 
 
+def test_a_key_leaves_the_machine_without_tls_only_by_agreement(monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(InvalidError, match="PADDOCK_INSECURE_HTTP"):
+        Client("http://paddock.invalid")
+    monkeypatch.setenv("PADDOCK_INSECURE_HTTP", "true")
+    Client("http://paddock.invalid").close()  # It sends nothing.
+
+
 def test_the_local_server(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv("PADDOCK_API_KEY")
     monkeypatch.setenv("HTTP_PROXY", "http://127.0.0.1:1")

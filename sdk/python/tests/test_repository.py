@@ -45,10 +45,10 @@ KINDS: dict[str, tuple[str, str | None, str]] = {
         None,
         "",
     ),
-    "a subdirectory with changes": (
-        "new app; git config user.name Zoë; git config user.email z@localhost; cd src; touch $'\\e[2J' {1..5}; echo >main.py",
+    "a subdirectory with new files": (
+        "new app; git config user.name Zoë; git config user.email z@localhost; cd src; touch $'\\e[2J' {1..5}",
         None,
-        r"uncommitted changes, which are not included: src/main.py, src/\\x1b\[2J, src/1, src/2, src/3 and 2 more$",
+        r"until you commit them: src/\\x1b\[2J, src/1, src/2, src/3, src/4 and 1 more$",
     ),
     "a detached worktree": ("new app; git worktree add -q --detach ../topic; cd ../topic; commit b", None, ""),
     "a tag": ("new app; git tag -am v1 v1; commit b; touch uncommitted", "v1", ""),
@@ -70,7 +70,7 @@ KINDS: dict[str, tuple[str, str | None, str]] = {
         """new app; git replace HEAD HEAD~; git config color.ui always; git config status.showUntrackedFiles no; git config log.showSignature true
         git rev-parse HEAD >.git/info/grafts; git config advice.graftFileDeprecated false; touch new""",
         None,
-        "not included: .*new$",
+        "until you commit them: .*new$",
     ),
 }
 
@@ -98,7 +98,7 @@ MORE_KINDS: dict[str, tuple[str, str | None, str]] = {
     ),
     "a damaged submodule": (
         WITH_SUBMODULES + "; b=$(git -C vendor/* rev-parse @:README.md); rm .git/modules/vendor/*/objects/${b:0:2}/${b:2}",
-        None,
+        "HEAD",
         "is not included: .* lacks the Git object",
     ),
     "a submodule whose name leads outside": (
@@ -163,6 +163,14 @@ def test_the_cli_finds_the_same_project(client: Client, tmp_path: Path, kind: st
     info, warned = submit(client, repository, ref=ref)
     assert re.search(expected, warned) if expected else not warned, warned
     assert source_of(info) == source_of(submit_with_cli(client, repository, ref))
+
+
+def test_a_modified_file_stops_the_run(client: Client, tmp_path: Path) -> None:
+    repository = make(tmp_path, "new app; echo >src/main.py")
+    for ref in None, "main":
+        with pytest.raises(InvalidError, match=r"would not get: src/main\.py"):
+            submit(client, repository, ref=ref)
+    assert submit(client, repository, ref="HEAD")[0].ref == "main"
 
 
 @pytest.mark.long
@@ -292,7 +300,8 @@ def test_git_must_be_installed(client: Client, tmp_path: Path, monkeypatch: pyte
 
 
 def test_a_failed_status_is_not_taken_for_a_clean_one(client: Client, tmp_path: Path) -> None:
-    assert "cannot tell whether there are any" in submit(client, make(tmp_path, "new app; echo >.git/index"))[1]
+    with pytest.raises(InvalidError, match="cannot tell whether"):
+        submit(client, make(tmp_path, "new app; echo >.git/index"))
 
 
 def open_files(directory: Path) -> list[str]:

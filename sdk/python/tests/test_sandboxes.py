@@ -100,8 +100,9 @@ def test_ports(client: Client, relay: Relay) -> None:
                 connection.makefile("rb").read()
         url = urlsplit(box.url(8000))
         assert web.get(f"http://127.0.0.1:{url.port}/", headers={"Host": url.netloc}).text == page
-        with pytest.raises(ConflictError, match="port_not_open"):
-            box.forward(8001)
+        assert web.get(f"http://127.0.0.1:{url.port}/", headers={"Host": url.netloc.replace("8000", "8001", 1)}).status_code == 403
+        box.url(8001)
+        assert client.get(box.id).info.exposed_ports == [8000, 8001]
 
 
 def test_errors_have_a_type_a_code_and_a_remedy(client: Client, box: Sandbox) -> None:

@@ -6,7 +6,7 @@ import "github.com/paddock-dev/paddock/test/egress/rig"
 func addRecording(in *installation) func() {
 	const url = "https://files." + rig.Domain + "/changing"
 	download := func(flag string) string {
-		return in.run("sandbox", "run", "base", "--memory", "128Mi", flag, "recording", "--", "curl", "-fsS", url)
+		return in.run("sandbox", "run", "base", "--memory", "128Mi", flag, "recording", "--", "curl", "-fsS", url+"?page=2")
 	}
 	in.run("volume", "create", "recording", "--size", "16Mi")
 	recorded := download("--record")

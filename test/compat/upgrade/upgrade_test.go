@@ -76,7 +76,7 @@ func upgradeRecent(t *testing.T, version string, database cluster.Database) {
 		clone := prepareRuns(in, internet.Files()...)
 		checks := inOrder(s.addTenant(in), addSecrets(in), s.addForks(in), s.addRuns(in, clone), addCachedSetup(in, clone, version), addOldGuest(in, version))
 		if version > fifth {
-			checks = inOrder(checks, addRecording(in), addStoppedContainer(in))
+			checks = inOrder(checks, addRecording(in), addStoppedContainer(in), addIgnoredPrivileges(in))
 		}
 		if version == third {
 			return checks

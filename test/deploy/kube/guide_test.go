@@ -38,7 +38,7 @@ func TestGuideOnOneVolume(t *testing.T) {
 
 	for bad, name := range map[string]string{
 		"cubelet.subnet=10.96.0.0/16":        "cubelet.subnet: 10.96.0.0/16 overlaps 10.96.0.0/24 (the Service range)",
-		"config.master.pause_attemps=1":      "master.pause_attempts",
+		"config.master.sweep_intervall=1s":   "master.sweep_interval",
 		"config.cubelet.cpu_overcommit=1000": "cubelet.cpu_overcommit",
 	} {
 		out, err := c.try(`helm install bad dist/paddock-*.tgz --set global.imageRegistry=$REGISTRY --set ` + bad)

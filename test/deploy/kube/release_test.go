@@ -73,7 +73,7 @@ func (p *release) retry(what string, call func(context.Context) error) error {
 }
 
 func (p *release) create(template string) (sandbox string, err error) {
-	request := client.SandboxCreateRequest{RequestID: id.New("test-"), TemplateID: template}
+	request := client.SandboxCreateRequest{RequestID: id.New("test-"), TemplateID: template, Ports: []int32{8080}}
 	err = p.retry("create", func(ctx context.Context) error {
 		r, err := p.api.CreateSandbox(ctx, request)
 		sandbox = r.SandboxID

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 var roles = []string{"master", "templatecenter", "cloud", "controller", "e2b", "proxy", "cubelet"}
@@ -81,7 +82,7 @@ func TestProductionValues(t *testing.T) {
 	equal(t, "the download URL", master.Master.DownloadBaseURL, "https://master.example.com:8089")
 	equal(t, "console.port_url", master.Console.PortURL, "https://{port}-{sandbox_id}.sandbox.example.com/")
 	equal(t, "the log level", master.Log.Level, "warn")
-	equal(t, "the master's pause attempts", master.Master.PauseAttempts, 3)
+	equal(t, "the master's sweep interval", master.Master.SweepInterval, 3*time.Second)
 	equal(t, "the entry limit", center.TemplateCenter.ImageLimits.Entries, 3_000_000)
 	equal(t, "the sandbox limit", host.Cubelet.MaxSandboxes, 100)
 	equal(t, "the capacity", host.Cubelet.CapacityMemoryMiB, 2<<20)
@@ -142,7 +143,7 @@ func TestChangesRestartOnlyTheirPlane(t *testing.T) {
 	control, compute := checksums("")
 	for values, want := range map[string][2]bool{
 		``: {false, false},
-		`{config: {master: {pause_attempts: 1}}}`:  {true, false},
+		`{config: {master: {sweep_interval: 1s}}}`: {true, false},
 		`{auth: {apiKey: e2b_0123456789abcdef}}`:   {true, false},
 		`{config: {cubelet: {max_sandboxes: 10}}}`: {false, true},
 	} {

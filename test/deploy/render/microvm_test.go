@@ -8,8 +8,8 @@ import (
 func TestMicroVMIsAddedToTheDrivers(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
-		"":                                    "runsc auto",
-		"cubelet: {microvm: null}":            "runsc auto", // helm upgrade --reuse-values from an older chart
+		"":                                    "runsc kvm",
+		"cubelet: {microvm: null}":            "runsc kvm", // helm upgrade --reuse-values from an older chart
 		"cubelet: {microvm: {enabled: true}}": "runsc,microvm kvm",
 		"{cubelet: {microvm: {enabled: true, accel: tcg}}, config: {cubelet: {drivers: [microvm, runsc]}}}": "microvm,runsc tcg",
 	} {

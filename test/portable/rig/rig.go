@@ -85,10 +85,10 @@ func New(tb testing.TB, o Options) *Cluster {
 	tb.Cleanup(func() { c.run("ip", "link", "delete", c.bridge) })
 
 	master, control := net.JoinHostPort(ip, "8089"), filepath.Join(c.Dir, "control")
-	c.API, c.StoreDir = client.New("http://"+master, c.base.APIKey, client.WithRetryTime(0)), filepath.Join(control, "artifacts")
+	c.API, c.StoreDir = client.New("http://"+master, c.base.APIKey, client.WithInsecureHTTP(), client.WithRetryTime(0)), filepath.Join(control, "artifacts")
 	c.URL = "http://" + master
 	// The roles listen on the bridge, so the harness's loopback settings do not apply.
-	c.base.Env = append(os.Environ(),
+	c.base.Env = append(os.Environ(), "PADDOCK_INSECURE_HTTP=true",
 		"PADDOCK_DATA_DIR="+control, "PADDOCK_API_KEY="+c.base.APIKey, "PADDOCK_HOST_TOKEN="+HostToken, "CUBE_TEMPLATE_CALLBACK_TOKEN="+strings.Repeat("cd", 32),
 		"PADDOCK_MASTER_LISTEN="+master, "CUBE_MASTER_ADDR=http://"+master, "PADDOCK_ADDRESS=http://"+master, "CUBE_TEMPLATE_CENTER_LISTEN="+ip+":8090",
 		"PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_START_TIMEOUT=2m", "PADDOCK_CREATE_TIMEOUT=3m",

@@ -139,7 +139,7 @@ func backupAndStoreOnly(c *cluster) {
 	c.Must("tpl", "create-from-image", "--image", info.ImageInfo, "--alias", "newer", "--writable-layer-size", "96Mi", "--distribution", "on_demand")
 	c.Must("tpl", "share", "newer")
 	c.Must("tenant", "create", "acme")
-	created, err := client.New(c.URL, c.Must("key", "create", "--tenant", "acme", "--name", "test")).CreateSandbox(ctx, client.SandboxCreateRequest{
+	created, err := client.New(c.URL, c.Must("key", "create", "--tenant", "acme", "--name", "test"), client.WithInsecureHTTP()).CreateSandbox(ctx, client.SandboxCreateRequest{
 		TemplateID: "newer", Name: "added", Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: "1", Mem: "128Mi"}}},
 	})
 	c.Check(err)

@@ -156,7 +156,7 @@ func storageQuota(c *cluster) {
 	key := c.Must("key", "create", "--tenant", "acme", "--name", "test")
 	var id string
 	c.Eventually("the tenant's sandbox", func() error {
-		created, err := client.New(c.URL, key).CreateSandbox(c.t.Context(), client.SandboxCreateRequest{
+		created, err := client.New(c.URL, key, client.WithInsecureHTTP()).CreateSandbox(c.t.Context(), client.SandboxCreateRequest{
 			TemplateID: rig.Template, Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: "1", Mem: "128Mi"}}},
 		})
 		id = created.SandboxID

@@ -186,12 +186,14 @@ func checkKernel(ctx context.Context, c config.Config) []finding {
 	kind, groups := cgroup.Check()
 	overlay := findingFromError("overlay", probe.Overlay(), "overlay filesystems can be mounted", "the oci driver, mounts, volumes and the update of old templates' guests need CONFIG_OVERLAY_FS")
 	overlay.Needed = slices.Contains(c.Cubelet.Drivers, host.DriverOCI)
+	release, tooOld := probe.Kernel()
 	return []finding{
+		findingFromError("kernel", tooOld, "Linux "+release, "upgrade the kernel; no module or setting helps"),
 		findingFromError("namespaces", probe.Namespaces(), "mount, network, pid, ipc and uts namespaces can be created", "the kernel needs CONFIG_NAMESPACES and each namespace type"+inContainer),
 		findingFromError("cgroups", groups, kind+" with memory, cpu, pids", "mount cgroup v2, or the v1 controllers memory, cpu and pids, writable"+inContainer),
 		findingFromError("loop devices, ext4", probe.Image(os.TempDir()), "an image can be mounted read-only", "modprobe loop ext4; the kernel needs CONFIG_BLK_DEV_LOOP and CONFIG_EXT4_FS"+inContainer),
 		findingFromError("network pairs", probe.Veth(), "a veth pair can be created", "modprobe veth; the kernel needs CONFIG_VETH"),
-		findingFromError("packet filter", probe.Rules(ctx), "the rules that isolate sandboxes can be installed", "apt-get install nftables; the kernel needs CONFIG_NF_TABLES_INET, CONFIG_NFT_REJECT_INET and CONFIG_NFT_CT"),
+		findingFromError("packet filter", probe.Rules(ctx), "the rules that isolate sandboxes can be installed", "apt-get install nftables; the kernel needs CONFIG_NF_TABLES_INET, CONFIG_NFT_REJECT_INET, CONFIG_NFT_CT, CONFIG_NFT_FIB_INET, CONFIG_NFT_REDIR, CONFIG_NFT_MASQ, CONFIG_NFT_LIMIT and CONFIG_NFT_CONNLIMIT"),
 		findingFromError("network barrier", probe.Barrier(), "sandboxes stay isolated when the nftables rules are flushed", "modprobe -a sch_ingress cls_bpf; the kernel needs CONFIG_BPF_SYSCALL, CONFIG_NET_SCH_INGRESS and CONFIG_NET_CLS_BPF"+inContainer),
 		overlay,
 	}

@@ -28,7 +28,7 @@ func checkMicroVM(ctx context.Context, c config.MicroVM) []finding {
 	}
 	h, err := microvm.Inspect(ctx, c)
 	if err != nil {
-		if c.Accel == "kvm" {
+		if c.Accel != "tcg" {
 			remedy = enableKVM + "; if QEMU itself fails, " + remedy
 		}
 		return []finding{findingFromError("driver microvm", err, "", remedy)}
@@ -46,11 +46,8 @@ func describeMicroVM(c config.MicroVM, h microvm.Host) []finding {
 		})
 	}
 	const check, emulated = "microvm accelerator", "microVMs use emulation, which is slow and not a security boundary: "
-	switch {
-	case h.Accel == "kvm":
+	if h.Accel == "kvm" {
 		return append(list, newFinding(check, true, "KVM", ""))
-	case h.NoKVM != nil:
-		return append(list, finding{Check: check, Detail: emulated + h.NoKVM.Error(), Remedy: enableKVM + "; or use runsc"})
 	}
 	return append(list, finding{Check: check, Detail: emulated + "cubelet.microvm.accel is tcg", Remedy: "set cubelet.microvm.accel to kvm, or use runsc"})
 }
@@ -58,7 +55,7 @@ func describeMicroVM(c config.MicroVM, h microvm.Host) []finding {
 // recommendDriver never fails the doctor. noKVM is the result of offersKVM.
 func recommendDriver(c config.Cubelet, noKVM error) finding {
 	driver, why := host.DriverMicroVM, "this machine has KVM, so each sandbox can have a Linux kernel of its own"
-	remedy := installMicroVM + ", add microvm to cubelet.drivers, and set cubelet.microvm.accel to kvm"
+	remedy := installMicroVM + ", and add microvm to cubelet.drivers"
 	if noKVM != nil {
 		driver, why, remedy = host.DriverRunsc, "microVMs cannot use KVM here: "+noKVM.Error(), "add runsc to cubelet.drivers"
 	}

@@ -36,7 +36,6 @@ func TestEmulationAndAnOlderQEMUAreNoted(t *testing.T) {
 		`ok .*QEMU 10.0.2.*\nok KVM`:                         {Version: "10.0.2", Complete: true, Accel: "kvm"},
 		`ok .*\nnote QEMU 7.2.0 .*pause, snapshot.*\nok KVM`: {Version: "7.2.0", Accel: "kvm"},
 		`ok .*\nnote .*emulation.*accel is tcg \| set`:       {Complete: true, Accel: "tcg"},
-		`ok .*\nnote .*emulation.*no device \| enable KVM`:   {Complete: true, Accel: "tcg", NoKVM: errors.New("no device")},
 	} {
 		expectFindings(t, pattern, describeMicroVM(config.MicroVM{}, h)...)
 	}

@@ -90,7 +90,9 @@ func SelectFrom(ctx context.Context, files Files, ignore []string, needs []build
 		s.Warnings = append(s.Warnings, fmt.Sprintf("%d more links have absolute targets", s.absolute-1))
 	}
 	if len(ignore) == 0 && len(s.entries) > 0 {
-		s.Warnings = append(s.Warnings, misnamedIgnoreFiles(files)...)
+		if err := checkIgnoreName(files); err != nil {
+			return nil, err
+		}
 	}
 	return &s.Context, nil
 }

@@ -127,12 +127,11 @@ func TestReadDockerfile(t *testing.T) {
 
 func TestMisnamedFilesAreReported(t *testing.T) {
 	t.Parallel()
-	for name, want := range map[string]int{".dockerignore.txt": 1, ".DockerIgnore": 1, ".containerignore": 1, ".dockerignore": 0, ".gitignore": 0} {
+	for name, refused := range map[string]bool{".dockerignore.txt": true, ".DockerIgnore": true, ".containerignore": true, ".dockerignore": false, ".gitignore": false} {
 		root := tree(t, "DockerFile", name)
-		files, err := Select(t.Context(), root, nil, []buildplan.Need{{Path: "."}})
-		check(t, err)
-		if len(files.Warnings) != want || want == 1 && !strings.Contains(files.Warnings[0], name) {
-			t.Errorf("%s: the warnings are %q", name, files.Warnings)
+		_, err := Select(t.Context(), root, nil, []buildplan.Need{{Path: "."}})
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: got %v", name, err)
 		}
 		if _, _, err := ReadDockerfile(root.Name(), "", nil); err == nil || !strings.Contains(err.Error(), "DockerFile") {
 			t.Errorf("got %v, want an error that names DockerFile", err)

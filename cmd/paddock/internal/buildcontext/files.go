@@ -58,15 +58,15 @@ func ParseIgnore(text []byte) ([]string, error) {
 	return ignorefile.ReadAll(bytes.NewReader(bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))))
 }
 
-// misnamedIgnoreFiles returns a warning for each file of a context that was probably meant as its .dockerignore.
-func misnamedIgnoreFiles(files Files) (warnings []string) {
+// checkIgnoreName rejects a context with a file that was probably meant as its .dockerignore.
+func checkIgnoreName(files Files) error {
 	names, _ := files.List(".") // the sources may be readable without it
 	for _, name := range names {
 		if (name == ".containerignore" || textfile.Resembles(name, ".dockerignore")) && !slices.Contains(names, ".dockerignore") {
-			warnings = append(warnings, name+" excludes nothing from the build context; for that, rename it to .dockerignore")
+			return fault.New(fault.InvalidInput, "%s excludes nothing from the build context; rename it to .dockerignore, or add an empty .dockerignore", name)
 		}
 	}
-	return warnings
+	return nil
 }
 
 // readFirst returns the first of the files that exists, as UTF-8.

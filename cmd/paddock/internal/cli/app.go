@@ -85,7 +85,7 @@ func (a *App) newClient() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.New(t.address, t.key, client.WithHTTPClient(hc), client.WithWarningHandler(a.Warn), client.WithTenant(a.asTenant)), nil
+	return client.New(t.address, t.key, client.WithInsecureHTTP(), client.WithHTTPClient(hc), client.WithWarningHandler(a.Warn), client.WithTenant(a.asTenant)), nil
 }
 
 // flagOrEnv returns a flag's value, or else a variable's. Either is often read from a file, with a

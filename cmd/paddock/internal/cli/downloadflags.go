@@ -27,7 +27,7 @@ type DownloadFlags struct {
 // AddTo adds --record, --replay and --live.
 func (d *DownloadFlags) AddTo(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&d.record, "record", "", "record HTTP and HTTPS downloads in a `VOLUME[:TASK]`, which is created with 10Gi if it is missing; allows all domains unless --allow-out or --allow-internet-access is given")
+	f.StringVar(&d.record, "record", "", "record HTTP and HTTPS downloads in a `VOLUME[:TASK]`, which is created with 10Gi if it is missing; allows all domains, unless you or the template set --allow-out or --allow-internet-access")
 	f.StringVar(&d.replay, "replay", "", "answer HTTP and HTTPS requests from a recording, given as `VOLUME[@VERSION][:TASK]`; allows domains as --record does")
 	f.StringSliceVar(&d.live, "live", nil, "with --record or --replay, reach this domain as usual and never store its responses")
 }
@@ -54,18 +54,15 @@ func (d *DownloadFlags) Mount(c *cobra.Command) (*client.NamedVolumeMount, error
 	return &client.NamedVolumeMount{Name: name, ReadOnly: replays, Version: version, Downloads: &client.Downloads{Task: task, Live: d.live}}, nil
 }
 
-// Apply adds the recording, if any, to a request that already has its volumes and its network policy.
+// Apply adds the recording, if any, to a request that already has its volumes.
 func (d *DownloadFlags) Apply(c *cobra.Command, r *client.SandboxCreateRequest) error {
 	mount, err := d.Mount(c)
 	if mount == nil {
 		return err
 	}
 	mount.Downloads.Task = cmp.Or(mount.Downloads.Task, defaultTask)
+	mount.Downloads.InternetByDefault = true
 	r.NamedVolumes = append(r.NamedVolumes, *mount)
-	r.Network = cmp.Or(r.Network, &client.NetworkConfig{})
-	if r.Network.AllowInternetAccess == nil && len(r.Network.AllowOut) == 0 {
-		r.Network.AllowInternetAccess = new(true)
-	}
 	return nil
 }
 

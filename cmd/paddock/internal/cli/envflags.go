@@ -12,22 +12,18 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
-// EnvFlags are -e, --env and --env-file.
+// EnvFlags are --env and --env-file.
 type EnvFlags struct {
 	pairs map[string]string
 	files []string
 }
 
-func (e *EnvFlags) AddTo(a *App, f *pflag.FlagSet) {
-	a.PairFlags(f, &e.pairs, "env", "e", "environment variable")
-	for _, name := range []string{"env", "env-literal"} {
-		flag := f.Lookup(name)
-		flag.Value, flag.Usage = inheritingFlag{flag.Value, &pairFlag{into: &e.pairs}}, flag.Usage+"; NAME alone takes your own value"
-	}
+func (e *EnvFlags) AddTo(f *pflag.FlagSet) {
+	f.VarP(inheritingFlag{&pairFlag{into: &e.pairs}}, "env", "e", "environment variable NAME=VALUE; NAME alone takes your own value; may be repeated")
 	f.StringArrayVar(&e.files, "env-file", nil, "`file` of environment variables, with NAME=VALUE on each line; -e overrides it")
 }
 
-// Values returns the variables of all three flags, or nil if there are none.
+// Values returns the variables of both flags, or nil if there are none.
 func (e *EnvFlags) Values(a *App) (map[string]string, error) {
 	if len(e.files) == 0 {
 		return e.pairs, nil
@@ -47,10 +43,7 @@ func (e *EnvFlags) Values(a *App) (map[string]string, error) {
 }
 
 // inheritingFlag takes the value of a bare NAME from this process's environment.
-type inheritingFlag struct {
-	pflag.Value
-	literal pflag.Value // never splits a value
-}
+type inheritingFlag struct{ pflag.Value }
 
 func (f inheritingFlag) Set(s string) error {
 	if strings.Contains(s, "=") {
@@ -60,5 +53,5 @@ func (f inheritingFlag) Set(s string) error {
 	if !set {
 		return errors.New("must be NAME=VALUE, or the name of an exported variable")
 	}
-	return f.literal.Set(s + "=" + value)
+	return f.Value.Set(s + "=" + value)
 }

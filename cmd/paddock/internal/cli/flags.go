@@ -24,6 +24,9 @@ import (
 func normalizeFlags(c *cobra.Command) {
 	for _, set := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 		set.VisitAll(func(f *pflag.Flag) {
+			if _, ok := f.Value.(earlyFlag); ok {
+				return
+			}
 			if list, ok := f.Value.(pflag.SliceValue); ok && strings.HasSuffix(f.Value.Type(), "Slice") {
 				f.Value = &listFlag{Value: f.Value, SliceValue: list}
 			} else if read := flagParsers[f.Value.Type()]; read != nil && !isTimeoutFlag(f) {

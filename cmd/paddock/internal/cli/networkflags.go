@@ -21,10 +21,10 @@ type NetworkFlags struct {
 
 func (n *NetworkFlags) AddTo(c *cobra.Command) {
 	f := c.Flags()
-	f.BoolVar(&n.internet, "allow-internet-access", false, "allow connections to all public addresses")
+	f.BoolVar(&n.internet, "allow-internet-access", false, "allow connections to all public addresses; =false also drops the public destinations that the template allows")
 	f.StringSliceVar(&n.allow, "allow-out", nil, "allow connections to a domain (also *.example.com, or db.example.com:5432 for one TCP port), address or CIDR network; private destinations must be given by address")
 	f.BoolVar(&n.closed, "no-public-traffic", false, "require the sandbox's traffic token at the proxy and its guest token at the guest API; -o json shows both; only at creation")
-	f.StringSliceVar(&n.deny, "deny-out", nil, "deny connections to a domain, address or CIDR network, unless --allow-out allows it")
+	f.StringSliceVar(&n.deny, "deny-out", nil, "deny connections to a domain, address or CIDR network; the more specific of two entries wins, and a denial wins a tie")
 	f.StringSliceVar(&n.allowCIDR, "allow-out-cidr", nil, "same as --allow-out")
 	f.StringSliceVar(&n.denyCIDR, "deny-out-cidr", nil, "same as --deny-out")
 }
@@ -38,7 +38,7 @@ func (n *NetworkFlags) AddInjectTo(c *cobra.Command) {
 func (n *NetworkFlags) Config(a *App, c *cobra.Command) *client.NetworkConfig {
 	given := c.Flags().Changed("allow-internet-access")
 	allow, deny := slices.Concat(n.allow, n.allowCIDR), slices.Concat(n.deny, n.denyCIDR)
-	if !given && len(allow)+len(deny)+len(n.inject.Rules) == 0 && !n.closed {
+	if !given && len(allow)+len(deny)+len(n.inject.Rules) == 0 && !n.closed && !c.Flags().Changed("deny-out") {
 		return nil
 	}
 	for _, entry := range allow {
@@ -48,6 +48,9 @@ func (n *NetworkFlags) Config(a *App, c *cobra.Command) *client.NetworkConfig {
 		a.WarnHostBits("--deny-out", entry)
 	}
 	config := &client.NetworkConfig{AllowOut: allow, DenyOut: deny}
+	if len(deny) == 0 && c.Flags().Changed("deny-out") {
+		config.DenyOut = []string{} // An update then removes the denials.
+	}
 	config.Inject = append(config.Inject, n.inject.Rules...)
 	if given {
 		config.AllowInternetAccess = &n.internet

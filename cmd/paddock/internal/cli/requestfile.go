@@ -235,8 +235,8 @@ func (f *RequestFile) check(n *input.Node, path, field string) {
 	}
 }
 
-// unknown reports a field that the struct t does not have. It is an error in a template request. In
-// a sandbox request it is a warning, unless it affects security.
+// unknown reports a field that the struct t does not have. The master decides about the harmless-looking ones
+// in a sandbox request, because it accepts some of CubeSandbox's.
 func (f *RequestFile) unknown(n *input.Node, path string, t reflect.Type) {
 	name, _ := nearestField(n.Key, t)
 	switch {
@@ -248,9 +248,6 @@ func (f *RequestFile) unknown(n *input.Node, path string, t reflect.Type) {
 		f.addError(n.Line, path, "no such field, and it may restrict access; the nearest is %s", name)
 	case looksLikePolicy(n):
 		f.addError(n.Line, path, "no such field; a network policy goes under cube_network_config, at the top level")
-	default:
-		f.app.Warnf("%s: unknown field %.64q was ignored; the nearest is %s", f.position(n.Line, ""), path, name)
-		f.app.warned.Store(fmt.Sprintf("unknown field %q was ignored", path), true) // suppress the master's warning about the same field
 	}
 }
 

@@ -1,7 +1,11 @@
 package cli
 
 import (
+	"errors"
 	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -16,4 +20,24 @@ func (a *App) CheckTakenFlags(command []string) error {
 		Code: fault.InvalidInput, Message: "flags after " + command[0] + " would be read as paddock's own",
 		Remedy: "put paddock's flags before the command, and -- between them",
 	}
+}
+
+// RefuseLateHelp makes -h and --help an error after the first word of a command that follows one argument.
+// Otherwise `exec ID df -h` would succeed without running anything.
+func RefuseLateHelp(c *cobra.Command) {
+	c.InitDefaultHelpFlag()
+	help := c.Flags().Lookup("help")
+	help.Value = earlyFlag{help.Value, c.Flags()}
+}
+
+type earlyFlag struct {
+	pflag.Value
+	parsed *pflag.FlagSet
+}
+
+func (f earlyFlag) Set(s string) error {
+	if f.parsed.NArg() > 1 {
+		return errors.New("it would be read as paddock's own flag")
+	}
+	return f.Value.Set(s)
 }

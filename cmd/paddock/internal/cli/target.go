@@ -94,6 +94,9 @@ func (a *App) findTarget(file clientfile.File, address string, otherwise func(ca
 		return target{}, err
 	}
 	if l != nil {
+		if err := CheckPlainHTTP(l.Address); err != nil && !l.InsecureHTTP {
+			return target{}, err
+		}
 		trust, err := a.trust(l.Address, "")
 		return target{address: l.Address, key: cmp.Or(key, l.APIKey), trust: cmp.Or(trust, l.TLS()), tenant: OwnTenant}, err
 	}
@@ -104,6 +107,9 @@ func (a *App) findTarget(file clientfile.File, address string, otherwise func(ca
 	t := target{address: cmp.Or(address, saved.Address), key: cmp.Or(key, saved.APIKey)}
 	if t.address == "" {
 		return otherwise(err)
+	}
+	if err := CheckPlainHTTP(t.address); err != nil && t.address != saved.Address { // A server's own file has an address of this machine.
+		return target{}, err
 	}
 	t.tenant, t.askTenant = cmp.Or(saved.Tenant, config.Default().WorkspaceAPI.Tenant), t.key != saved.APIKey
 	t.trust, err = a.trust(t.address, saved.CAFile)

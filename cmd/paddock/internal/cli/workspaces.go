@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // AddWorkspaceFlags gives c and its subcommands the flags that WithWorkspaces reads.
@@ -28,13 +29,13 @@ func (a *App) WithWorkspaces(do func(*workspaces.Client) error) error {
 	}
 	tenant := flagOrEnv(a.tenant, "PADDOCK_TENANT")
 	if tenant == "" && a.asTenant != "" {
-		a.Warnf("--as-tenant does not apply to the Workspace API, so this command uses the key's own tenant")
+		return fault.New(fault.InvalidInput, "--as-tenant does not apply to the Workspace API; pass --tenant too")
 	}
 	if tenant == "" && t.askTenant {
 		tenant = OwnTenant
 	}
 	return do(workspaces.New(t.address, t.key, cmp.Or(tenant, t.tenant),
-		workspaces.WithHTTPClient(hc), workspaces.WithRetryHandler(func(error) { a.Warnf("the Workspace API is unavailable; retrying") })))
+		workspaces.WithInsecureHTTP(), workspaces.WithHTTPClient(hc), workspaces.WithRetryHandler(func(error) { a.Warnf("the Workspace API is unavailable; retrying") })))
 }
 
 // SeparateCloud returns client.VerifyOptions.Cloud, which is nil unless the user gave the cloud role's address.
@@ -50,7 +51,7 @@ func (a *App) SeparateCloud() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.New(t.address, t.key, client.WithHTTPClient(hc)), nil
+	return client.New(t.address, t.key, client.WithInsecureHTTP(), client.WithHTTPClient(hc)), nil
 }
 
 // OwnTenant names the tenant of the credential.

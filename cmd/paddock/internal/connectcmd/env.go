@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net/url"
@@ -111,7 +112,9 @@ func remoteVariables(a *cli.App, l *login.Login, e client.Endpoints) (map[string
 	if local && (!public || proxy.Scheme == "http") {
 		vars["E2B_API_URL"], vars["E2B_VOLUME_API_URL"], vars["E2B_SANDBOX_URL"] = e.LocalE2BURL, e.LocalE2BURL, e.LocalProxyURL
 	} else if proxy.Scheme == "http" {
-		a.Warnf("the proxy does not use TLS, so others on the network can read the API key")
+		if err := cli.CheckPlainHTTP(e.ProxyURL); err != nil && !l.InsecureHTTP {
+			return nil, fmt.Errorf("the proxy: %w", err)
+		}
 		api := "http://api." + proxy.Host
 		vars["E2B_API_URL"], vars["E2B_VOLUME_API_URL"], vars["E2B_SANDBOX_URL"] = api, api, "http://sandbox."+proxy.Host
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/login"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/plainhttp"
 )
 
 // checkTimeout limits each check of a login, so that a server that never responds is reported.
@@ -53,6 +54,7 @@ prints a code for a browser on any machine. By default, the command chooses.
 Later commands use the login, unless a flag or variable names another address, a data directory or
 a configuration file. The saved key is sent only to the saved address.
 
+An http:// URL of another machine needs PADDOCK_INSECURE_HTTP=true, which the login remembers.
 To connect through an HTTP proxy, set PADDOCK_CLIENT_PROXY to its URL, also for later commands.`,
 		Example: `  paddock login https://paddock.example.com
   paddock login https://paddock.example.com --sso --tenant acme
@@ -81,7 +83,7 @@ To connect through an HTTP proxy, set PADDOCK_CLIENT_PROXY to its URL, also for 
 				return err
 			}
 			var key client.Key
-			s.master = client.New(l.Address, "", client.WithHTTPClient(hc), client.WithRetryTime(0))
+			s.master = client.New(l.Address, "", client.WithInsecureHTTP(), client.WithHTTPClient(hc), client.WithRetryTime(0))
 			if sso || !keyStdin && !c.Flags().Changed("sso") && prefersSSO(c.Context(), a, s.master) {
 				key, err = s.run(c.Context())
 			} else {
@@ -123,9 +125,10 @@ func findServer(ctx context.Context, a *cli.App, address string) (l *login.Login
 		return nil, nil, err
 	}
 	if strings.HasPrefix(l.Address, "http://") {
-		if !isLoopback(l.Address) || cli.ClientProxy() != "" {
-			a.Warnf("%s does not use TLS, so others on the network can read the API key", l.Address)
+		if err := cli.CheckPlainHTTP(l.Address); err != nil {
+			return nil, nil, err
 		}
+		l.InsecureHTTP = plainhttp.Agreed()
 	} else if file := a.CAFile(""); file != "" {
 		if l.CA, err = login.ReadCA(file); err != nil {
 			return nil, nil, err
@@ -138,7 +141,7 @@ func findServer(ctx context.Context, a *cli.App, address string) (l *login.Login
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	return l, hc, explainTimeout(l, client.New(l.Address, "", client.WithHTTPClient(hc)).Health(ctx))
+	return l, hc, explainTimeout(l, client.New(l.Address, "", client.WithInsecureHTTP(), client.WithHTTPClient(hc)).Health(ctx))
 }
 
 func isLoopback(address string) bool {
@@ -170,8 +173,8 @@ func readKey(ctx context.Context, a *cli.App, fromStdin bool) (string, error) {
 func checkKey(ctx context.Context, a *cli.App, l *login.Login, hc *http.Client) (loginResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	caller, masterErr := client.New(l.Address, l.APIKey, client.WithHTTPClient(hc)).WhoAmI(ctx)
-	tenant, cloudErr := workspaces.New(l.Address, l.APIKey, cli.OwnTenant, workspaces.WithHTTPClient(hc), workspaces.WithRetryTime(0)).GetTenant(ctx)
+	caller, masterErr := client.New(l.Address, l.APIKey, client.WithInsecureHTTP(), client.WithHTTPClient(hc)).WhoAmI(ctx)
+	tenant, cloudErr := workspaces.New(l.Address, l.APIKey, cli.OwnTenant, workspaces.WithInsecureHTTP(), workspaces.WithHTTPClient(hc), workspaces.WithRetryTime(0)).GetTenant(ctx)
 	switch {
 	case errors.Is(cloudErr, context.Canceled):
 		return loginResult{}, cloudErr

@@ -233,8 +233,7 @@ func (c *Config) base(ctx context.Context, templates Templates) (t client.Templa
 		return t, nil
 	}
 	if t, err = templates.Get(ctx, template.StarterBase); errors.Is(err, fault.TemplateNotFound) {
-		c.skipFeatures("the file names no image, and the template " + template.StarterBase + " is missing (see `paddock tpl starter`)")
-		return client.Template{}, nil
+		return t, fault.New(fault.TemplateNotFound, "%s has features but no image, and the template %s is missing (see `paddock tpl starter`)", c.Path, template.StarterBase)
 	}
 	return t, err
 }

@@ -25,6 +25,9 @@ import (
 // fetchTimeout bounds the downloads of all features.
 const fetchTimeout = 5 * time.Minute
 
+// complete is a part of each alias. The templates that 0.6.0 built may lack features, and must not be reused.
+const complete = "complete"
+
 var (
 	//go:embed install.sh
 	installScript string
@@ -50,13 +53,11 @@ type extension struct {
 	user     account
 	features []*feature // in their order
 	adopt    bool
-	left     []string // warnings about what the build has left out
 
 	root *os.Root // of the build context
 }
 
-// extend returns the template with the features and the user. Whatever fails, the run can start: the
-// result lacks only what could not be built.
+// extend returns the template with the features and the user.
 func (r *reader) extend(ctx context.Context, templates Templates, base client.Template, im image) (client.Template, error) {
 	e := &extension{reader: r, base: base, image: im, user: r.account(im)}
 	uid, known := e.user.uid(im)
@@ -67,13 +68,14 @@ func (r *reader) extend(ctx context.Context, templates Templates, base client.Te
 	e.adopt = userSpec.MatchString(e.user.remote) && (otherUID || !known && !e.user.root) // a feature may add the user
 
 	// As for an image, the alias depends on names and not on what they stand for, so a later run needs no registry.
-	locked, inputs := r.readLock(ctx), []any{base.TemplateID, base.ArtifactID, installScript, adoptScript, e.user.remote, e.user.container, r.order, r.Network}
-	features := r.resolve(ctx, r.features, locked, "")
-	for _, f := range features {
+	locked, inputs := r.readLock(ctx), []any{complete, base.TemplateID, base.ArtifactID, installScript, adoptScript, e.user.remote, e.user.container, r.order, r.Network}
+	for _, f := range r.resolve(ctx, r.features, locked, "") {
+		if f.failed() {
+			return base, r.notInstalled(f.ID, describe(f.err))
+		}
 		inputs = append(inputs, f.request, f.String(), f.digest, f.env)
 	}
-	expected := len(features) - len(installOrder(features, r.order))
-	if t, found, err := e.find(ctx, templates, inputs, features); found || err != nil {
+	if t, found, err := templates.Reuse(ctx, aliasOf(inputs)); found || err != nil {
 		return t, err
 	}
 
@@ -84,22 +86,12 @@ func (r *reader) extend(ctx context.Context, templates Templates, base client.Te
 	defer os.RemoveAll(dir)
 	fetching, cancel := context.WithTimeoutCause(ctx, fetchTimeout, fmt.Errorf("the downloads took longer than %s", fetchTimeout))
 	defer cancel()
-	features = r.resolve(fetching, r.features, locked, dir)
+	features := r.resolve(fetching, r.features, locked, dir)
 	if e.features = installOrder(features, r.order); ctx.Err() != nil {
 		return base, ctx.Err()
 	}
-	r.warnOfFeatures(features)
-	if len(e.features) == 0 && !otherUID {
-		return base, nil
-	}
-	if len(features)-len(e.features) != expected { // the next run tries the missing ones again
-		for _, f := range e.features {
-			inputs = append(inputs, f.request)
-		}
-		inputs = append(inputs, "incomplete")
-		if t, found, err := e.find(ctx, templates, inputs, features); found || err != nil {
-			return t, err
-		}
+	if at := slices.IndexFunc(features, (*feature).failed); at >= 0 {
+		return base, r.notInstalled(features[at].ID, describe(features[at].err))
 	}
 	if e.root, err = os.OpenRoot(dir); err != nil {
 		return base, err
@@ -108,55 +100,29 @@ func (r *reader) extend(ctx context.Context, templates Templates, base client.Te
 	return e.build(ctx, templates, aliasOf(inputs))
 }
 
-func (e *extension) find(ctx context.Context, templates Templates, inputs []any, features []*feature) (client.Template, bool, error) {
-	t, found, err := templates.Reuse(ctx, aliasOf(inputs))
-	if found {
-		e.warnOfFeatures(features)
-	}
-	return t, found, err
-}
-
-func (r *reader) warnOfFeatures(features []*feature) {
-	for _, f := range features {
-		if f.failed() {
-			r.warnf("the feature %.200s is not installed: %s", f.ID, describe(f.err))
-		}
+func (r *reader) notInstalled(feature, cause string) error {
+	return &fault.Error{
+		Code: fault.InvalidInput, Message: fmt.Sprintf("%s: the feature %.200s cannot be installed: %s", r.Path, feature, strings.TrimPrefix(cause, r.Path+": ")),
+		Remedy: "correct or remove the feature; if its server was unavailable, try again",
 	}
 }
 
-// build builds the template. After a step has failed, it starts again without that step, so that
-// nothing of it remains. The steps before it come from the cache.
-func (e *extension) build(ctx context.Context, templates Templates, alias string) (client.Template, error) {
-	const again = "; to try again, pass --devcontainer-rebuild"
-	for {
-		b, lines, err := e.plan(ctx)
-		if err == nil {
-			var t client.Template
-			if t, err = templates.Build(ctx, alias, b); err == nil {
-				return t, nil
-			}
-		}
-		if ctx.Err() != nil {
-			return e.base, err
-		}
-		at, cause := blame(lines, err)
-		switch {
-		case at.feature != nil:
-			at.feature.err = errors.New(cause)
-			remaining := installable(e.features)
-			for _, f := range e.features {
-				if f.failed() {
-					e.left = append(e.left, fmt.Sprintf("the feature %.200s is not installed: %v%s", f.ID, f.err, again))
-				}
-			}
-			e.features = remaining
-		case at.adopts:
-			e.adopt, e.left = false, append(e.left, fmt.Sprintf("the uid of %s could not be changed: %s%s", e.user.remote, cause, again))
-		default:
-			e.warnf("the run starts from the image alone, without features: %s", describe(err))
-			return e.base, nil
-		}
+// build builds the template.
+func (e *extension) build(ctx context.Context, templates Templates, alias string) (t client.Template, _ error) {
+	b, lines, err := e.plan(ctx)
+	if err == nil {
+		t, err = templates.Build(ctx, alias, b)
 	}
+	if err == nil || ctx.Err() != nil {
+		return t, err
+	}
+	switch at, cause := blame(lines, err); {
+	case at.feature != nil:
+		err = e.notInstalled(at.feature.ID, cause)
+	case at.adopts:
+		err = fault.New(fault.BuildStepFailed, "%s: the uid of %s cannot be changed to %d: %s", e.Path, e.user.remote, nodelink.AgentUID, cause)
+	}
+	return t, err
 }
 
 // line is a line of the Dockerfile, and what it serves.
@@ -217,9 +183,6 @@ func (e *extension) plan(ctx context.Context) (b *Build, lines []line, err error
 	}
 	if userSpec.MatchString(restore) {
 		lines = append(lines, line{text: "USER " + restore})
-	}
-	for _, warning := range e.left {
-		entries = append(entries, encode(map[string]string{warningProperty: warning}))
 	}
 	var dockerfile strings.Builder
 	for _, l := range lines {

@@ -65,11 +65,6 @@ func TestFeatureOrder(t *testing.T) {
 		{`{"./a": {}, "./b": {}, "./c": {}}, "overrideFeatureInstallOrder": ["./b", "./d"]`, "d b c a", ""},
 		{`{"./b": true, "./d": {"x": "1"}, "./c": false}`, "d b", ""},
 		{`{"./b": {}, "./d": "2"}`, "d d b", ""},
-		{`{"./after": {}, "./loop": {}, "./c": {}}`, "c after", "cycle"},
-		{`{"./orphan": {}, "./c": {}}`, "c", "./orphan is not installed: it depends on ./absent"},
-		{`{"./broken": {}, "./c": {}}`, "c", "options: must be an object"},
-		{`{"./env": {}, "./c": {}}`, "c", "./env is not installed"},
-		{`{"../../out": {}, "https://localhost/f.tgz": {}, "./d": {"x": []}, "./c": {}}`, "c", "out of the repository"},
 		{`["./c"], "postStartCommand": 1`, "", "features: must be an object; it is ignored"},
 	} {
 		all[standard] = `{"image": "a", "features": ` + c.properties + `}`
@@ -84,10 +79,21 @@ func TestFeatureOrder(t *testing.T) {
 		}
 	}
 
-	all[standard] = `{"image": "a", "features": {"./c": {}}}`
-	server := &recorder{refuse: fault.New(fault.QuotaExceeded, "line 7: no sandbox")}
-	if env, warnings := prepare(t, all, server); env.Template == "" || len(server.builds) != 2 || !strings.Contains(warnings, "without features") {
-		t.Errorf("without a build sandbox: got %+v after %d builds, with the warnings %q", env, len(server.builds), warnings)
+	for features, cause := range map[string]string{
+		`{"./after": {}, "./loop": {}, "./c": {}}`: "cycle",
+		`{"./orphan": {}, "./c": {}}`:              "./absent cannot be installed",
+		`{"./broken": {}, "./c": {}}`:              "options: must be an object",
+		`{"./env": {}, "./c": {}}`:                 "./env cannot be installed",
+		`{"../../out": {}, "./c": {}}`:             "out of the repository",
+		`{"./c": {}}`:                              "no sandbox",
+	} {
+		all[standard] = `{"image": "a", "features": ` + features + `}`
+		c, err := read(t, all, Options{})
+		check(t, err)
+		_, err = c.Prepare(t.Context(), &recorder{refuse: fault.New(fault.QuotaExceeded, "line 7: no sandbox")})
+		if err == nil || !strings.Contains(err.Error(), cause) {
+			t.Errorf("%s: got %v", features, err)
+		}
 	}
 }
 

@@ -15,9 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
-// warningProperty, in a template's metadata, says what its build had to leave out.
-const warningProperty = "paddockWarning"
-
 // privileges are the properties with which an image or a feature asks for more than a sandbox has.
 var privileges = []string{"privileged", "capAdd", "securityOpt", "mounts"}
 
@@ -127,9 +124,6 @@ func (r *reader) warnOfImage(im image) {
 		r.warnf("%s; it is ignored", describe(im.problem))
 	}
 	for _, entry := range im.entries {
-		if v, _ := entry.Get(warningProperty).Optional(); v.IsSet() {
-			r.warnf("%s", v.Text())
-		}
 		var asked []string
 		for _, property := range privileges {
 			if v, _ := entry.Get(property).Optional(); !v.IsEmpty() && v.Scalar() != "false" {

@@ -3,15 +3,14 @@ package devcontainer
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 )
 
 // installOrder sorts features in rounds, as the specification does. A round has the features whose
-// dependencies are installed, or those of them that come first in override. Features that cannot be
-// installed get an error, and are left out.
+// dependencies are installed, or those of them that come first in override. In a cycle, it gives
+// one feature an error and stops.
 func installOrder(features []*feature, override []string) (order []*feature) {
 	position := func(f *feature) int {
 		if at := slices.IndexFunc(override, f.isNamed); at >= 0 {
@@ -19,13 +18,12 @@ func installOrder(features []*feature, override []string) (order []*feature) {
 		}
 		return len(override)
 	}
-	waiting := installable(features)
+	waiting := slices.DeleteFunc(slices.Clone(features), (*feature).failed)
 	for len(waiting) > 0 {
 		round := slices.DeleteFunc(slices.Clone(waiting), func(f *feature) bool { return slices.ContainsFunc(waiting, f.follows) })
 		if len(round) == 0 {
 			inCycle(waiting).err = errors.New("it is part of a cycle of dependsOn or installsAfter")
-			waiting = installable(waiting)
-			continue
+			break
 		}
 		first := position(slices.MinFunc(round, func(a, b *feature) int { return cmp.Compare(position(a), position(b)) }))
 		round = slices.DeleteFunc(round, func(f *feature) bool { return position(f) != first })
@@ -33,18 +31,6 @@ func installOrder(features []*feature, override []string) (order []*feature) {
 		order, waiting = append(order, round...), slices.DeleteFunc(waiting, func(f *feature) bool { return slices.Contains(round, f) })
 	}
 	return order
-}
-
-// installable returns the features without an error, after passing errors on to those that depend on them.
-func installable(features []*feature) []*feature {
-	for range features {
-		for _, f := range features {
-			if at := slices.IndexFunc(f.needs, (*feature).failed); at >= 0 && f.err == nil {
-				f.err = fmt.Errorf("it depends on %.200s", f.needs[at].ID)
-			}
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(features), (*feature).failed)
 }
 
 // inCycle returns a member of a cycle, given features that each follow one of them.

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/workspaces/gitsource"
 )
 
 // detachedBranch names the branch of an upload that is made from a detached HEAD.
@@ -14,15 +16,17 @@ const detachedBranch = "detached"
 // Source is a local branch that a run can start from.
 type Source struct {
 	Branch, Commit string
-	// Uncommitted has the files with changes that are not committed, if the branch is checked out.
-	Uncommitted []string
+	// Untracked has the new files that git does not know yet, if visible is set.
+	Untracked []string
+	// visible is set for the branch that is checked out, of which the user expects the files of the working tree.
+	visible bool
 
 	repo  Repo
 	isTag bool
 }
 
-// Source finds a local branch, or else a branch of origin or a tag. An empty name or HEAD
-// means what is checked out.
+// Source finds a local branch, or else a branch of origin or a tag. HEAD means the commit that is checked out.
+// So do an empty name and that of the current branch, which are errors if tracked files differ from that commit.
 func (r Repo) Source(ctx context.Context, branch string) (Source, error) {
 	refuse := func(code *fault.Code, remedy, format string, args ...any) (Source, error) {
 		return Source{}, &fault.Error{Code: code, Message: fmt.Sprintf(format, args...), Remedy: remedy}
@@ -31,7 +35,6 @@ func (r Repo) Source(ctx context.Context, branch string) (Source, error) {
 	s := Source{Branch: branch, repo: r}
 	if branch == "" || branch == "HEAD" {
 		s.Branch, s.Commit = cmp.Or(current, detachedBranch), r.commit(ctx, "HEAD")
-		current = s.Branch
 	} else if err := r.checkBranchName(ctx, branch); err != nil {
 		return Source{}, err
 	} else {
@@ -55,10 +58,30 @@ func (r Repo) Source(ctx context.Context, branch string) (Source, error) {
 			return refuse(fault.InvalidInput, "pass a repository's top directory or URL with --repo", "%s is not a Git repository, and the repository above it has no files there", r.dir)
 		}
 	}
-	if s.Branch == current {
-		_ = r.bound(ctx).Each(nil, 0, func(entry string) { // it fails without a work tree
-			s.Uncommitted = append(s.Uncommitted, entry[len("XY "):])
-		}, "--no-optional-locks", "status", "--porcelain", "-z", "--no-renames", "--untracked-files=normal")
+	if s.visible = branch == "" || branch == current && !s.isTag; !s.visible {
+		return s, ctx.Err()
 	}
-	return s, ctx.Err()
+	if inside, _ := r.output(ctx, "rev-parse", "--is-inside-work-tree"); inside != "true" {
+		return s, ctx.Err()
+	}
+	var changed []string
+	err := r.bound(ctx).Each(nil, 0, func(entry string) {
+		if name, untracked := strings.CutPrefix(entry, "?? "); untracked {
+			s.Untracked = append(s.Untracked, name)
+		} else {
+			changed = append(changed, entry[len("XY "):])
+		}
+	}, "--no-optional-locks", "--no-replace-objects", "status", "--porcelain", "-z", "--no-renames", "--untracked-files=normal")
+	switch {
+	case ctx.Err() != nil:
+		return s, ctx.Err()
+	case err != nil:
+		return refuse(fault.InvalidInput, remedyUnseen, "git cannot tell whether %s has uncommitted changes: %v", r.dir, err)
+	case len(changed) > 0:
+		return refuse(fault.InvalidInput, "commit or stash them, or "+remedyUnseen,
+			"%s has uncommitted changes, which the agent would not get: %s", r.dir, gitsource.ListPaths(changed))
+	}
+	return s, nil
 }
+
+const remedyUnseen = "pass --ref HEAD to go on without them"

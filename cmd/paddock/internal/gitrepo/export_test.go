@@ -1,6 +1,7 @@
 package gitrepo
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -28,4 +29,22 @@ func TestUnusableSources(t *testing.T) {
 	f.write("untracked/file", "")
 	_, err = Repo{dir: f.dir + "/untracked"}.Source(ctx, "")
 	wantError(t, err, fault.InvalidInput, "not a Git repository")
+}
+
+func TestUncommittedChangesStopARun(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.commitFile("a", "1")
+	f.write("new", "")
+	if s, err := f.Source(t.Context(), ""); err != nil || !slices.Equal(s.Untracked, []string{"new"}) {
+		t.Errorf("with an untracked file: %+v, %v", s, err)
+	}
+	f.write("a", "2")
+	for _, ref := range []string{"", "main"} {
+		_, err := f.Source(t.Context(), ref)
+		wantError(t, err, fault.InvalidInput, "would not get: a")
+	}
+	if _, err := f.Source(t.Context(), "HEAD"); err != nil {
+		t.Error(err)
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/client/workspaces"
@@ -39,6 +40,7 @@ type Export struct {
 	scratch *os.File
 	warnf   func(format string, args ...any)
 
+	visible  bool // see Source
 	earlier  []*gitsource.Manifest
 	manifest gitsource.Manifest // empty for a bundle
 	parts    []exportPart       // to send
@@ -64,6 +66,7 @@ func (e *Export) Prepare(ctx context.Context, s Source) (size int64, _ error) {
 	if top, _ := r.output(ctx, "rev-parse", "--show-toplevel"); top != "" { // it fails without a work tree
 		r.dir = top
 	}
+	e.visible = s.visible
 	if s.isTag {
 		branch = ""
 	}
@@ -130,6 +133,7 @@ func (e *Export) addRepository(ctx context.Context, r Repo, at, branch, commit s
 	}
 	for _, s := range tree.Submodules {
 		where := path.Join(at, s.Path)
+		var err error
 		switch module, found := r.submoduleWith(ctx, s); {
 		case s.Name == "":
 			e.warnf("submodule %s is not included: .gitmodules has no valid entry for it", where)
@@ -137,17 +141,29 @@ func (e *Export) addRepository(ctx context.Context, r Repo, at, branch, commit s
 		case !found:
 			e.warnf("submodule %s is not included: this clone lacks its commit %.12s; run `git submodule update --init --recursive`", where, s.Commit)
 		case depth == gitsource.MaxNesting || len(e.manifest.Repositories) > gitsource.MaxSubmodules:
-			e.warnf("submodule %s is not included: the limit is %d submodules, %d deep", where, gitsource.MaxSubmodules, gitsource.MaxNesting)
+			err = e.leaveOut("submodule %s is not included: the limit is %d submodules, %d deep", where, gitsource.MaxSubmodules, gitsource.MaxNesting)
 		default:
 			parts, repositories, lfs := e.parts, e.manifest.Repositories, maps.Clone(e.lfs)
-			if err := e.addRepository(ctx, module, where, "", s.Commit, depth+1); failed(err) || errors.Is(err, fault.InvalidInput) {
+			if err = e.addRepository(ctx, module, where, "", s.Commit, depth+1); failed(err) || errors.Is(err, fault.InvalidInput) {
 				e.parts, e.manifest.Repositories, e.lfs = parts, repositories, lfs
-				e.warnf("submodule %s is not included: %v", where, err)
+				err = e.leaveOut("submodule %s is not included: %s", where, strings.TrimSuffix(err.Error(), ": "+fault.InvalidInput.Name))
 			} else if err != nil {
 				return fmt.Errorf("submodule %s: %w", s.Path, err)
 			}
 		}
+		if err != nil {
+			return err
+		}
 	}
+	return nil
+}
+
+// leaveOut reports files that this clone has and the agent will not get. That is an error unless the user has chosen a commit.
+func (e *Export) leaveOut(format string, args ...any) error {
+	if e.visible {
+		return &fault.Error{Code: fault.InvalidInput, Message: fmt.Sprintf(format, args...), Remedy: remedyUnseen}
+	}
+	e.warnf(format, args...)
 	return nil
 }
 
@@ -198,7 +214,9 @@ func (e *Export) add(produce func(io.Writer) error) (digest string, size int64, 
 func (e *Export) Send(ctx context.Context) (url string, err error) {
 	for _, part := range e.parts {
 		if url, err = e.send(ctx, part); part.file != "" && errors.Is(err, fault.ObjectTooLarge) {
-			e.warnf("LFS file %s stays a pointer: it exceeds the server's objects.max_upload_mib", part.name)
+			if err := e.leaveOut("LFS file %s stays a pointer: it exceeds the server's objects.max_upload_mib", part.name); err != nil {
+				return "", err
+			}
 			delete(e.lfs, part.digest)
 		} else if err != nil {
 			return "", err

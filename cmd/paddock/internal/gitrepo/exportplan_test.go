@@ -212,7 +212,7 @@ func TestExportFindsASubmoduleThatIsNotCheckedOut(t *testing.T) {
 	}
 	blob := lib.git("rev-parse", "HEAD:a")
 	check(t, os.Remove(filepath.Join(f.dir, ".git/modules/lib/objects", blob[:2], blob[2:])))
-	if m, _ := newMemoryServer().export(linked, "", manyBytes); m.Find("lib") >= 0 {
+	if m, _ := newMemoryServer().export(linked, "HEAD", manyBytes); m.Find("lib") >= 0 {
 		t.Error("a damaged submodule was included")
 	}
 }

@@ -13,7 +13,7 @@ import (
 // Upstream is a branch of the repository that a clone came from.
 type Upstream struct {
 	URL, Branch string
-	Uncommitted []string // see Source
+	Untracked   []string // see Source
 }
 
 // Upstream returns the branch of origin that has all the commits of a local branch, as of the last
@@ -24,7 +24,7 @@ func (r Repo) Upstream(ctx context.Context, branch string) (Upstream, error) {
 		return Upstream{}, err
 	}
 	address, _ := r.output(ctx, "remote", "get-url", "origin") // every failure means that there is none
-	u := Upstream{URL: gitsource.HTTPS(address), Branch: source.Branch, Uncommitted: source.Uncommitted}
+	u := Upstream{URL: gitsource.HTTPS(address), Branch: source.Branch, Untracked: source.Untracked}
 	if u.URL == "" {
 		return u, cmp.Or(ctx.Err(), error(&fault.Error{
 			Code: fault.InvalidInput, Message: "a pull request needs a Git server, and the clone in " + r.dir + " has none as its origin",

@@ -78,7 +78,7 @@ func (m *machine) withMaster(p *plan, do func(*client.Client) error) error {
 	if err != nil {
 		return err
 	}
-	var options []client.Option
+	options := []client.Option{client.WithInsecureHTTP()} // The address is one of this machine.
 	if saved.CAFile != "" {
 		trust, err := client.TrustCA(saved.CAFile)
 		if err != nil {

@@ -32,6 +32,8 @@ type Login struct {
 	Address string `json:"address"`
 	APIKey  string `json:"api_key"`
 	CA      string `json:"ca,omitempty"` // PEM; trusted in addition to the system's authorities
+	// InsecureHTTP records that the user has agreed to send the key without TLS.
+	InsecureHTTP bool `json:"insecure_http,omitempty"`
 }
 
 // ParseAddress validates a server's URL and returns its canonical form. Errors omit the text,

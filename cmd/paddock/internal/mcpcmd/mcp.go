@@ -34,8 +34,9 @@ func Command(a *cli.App) *cobra.Command {
 		Use: "mcp", Short: "Serve sandboxes to an MCP client on standard input and output", Args: cli.Args(0, 0),
 		Long: `Serve the Model Context Protocol on standard input and output. An MCP client starts this command,
 and gets tools to create, fork and delete sandboxes, run commands, read and write files, and get the
-URL of a port. The tools act only on the sandboxes of their own session. Those outlive the command
-until their idle timeout expires. The network flags apply to every sandbox that the tools create.`,
+URL of a port. The tools act only on the sandboxes of their own session. Those outlive the command.
+An idle one is paused, wakes at its next use, and is deleted after a week without one.
+The network flags apply to every sandbox that the tools create.`,
 		Example: `  paddock mcp --template python
   paddock mcp --session my-project --timeout 2h --allow-internet-access`,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
@@ -59,7 +60,7 @@ until their idle timeout expires. The network flags apply to every sandbox that 
 	}
 	f := c.Flags()
 	f.StringVar(&o.Template, "template", "", "template to use when the client names none")
-	f.DurationVar(&o.IdleTimeout, "timeout", 30*time.Minute, "delete a sandbox after this long without use, unless the client gives another timeout; at most 24h")
+	f.DurationVar(&o.IdleTimeout, "timeout", 30*time.Minute, "pause a sandbox after this long without use, unless the client gives another timeout; at most 24h")
 	f.StringVar(&o.Session, "session", "", "name of the session, so that a later start finds the same sandboxes (default: random)")
 	f.BoolVar(&o.AllSandboxes, "all-sandboxes", false, "let the tools use and delete every sandbox that the API key can")
 	f.IntVar(&outputKiB, "max-output-kib", 32, "limit of each output stream, file read and directory listing, in KiB")

@@ -1,6 +1,7 @@
 package runcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,7 +143,7 @@ func (s session) attach(ctx context.Context, runs []workspaces.Run, verbose bool
 		if errs[i] == nil {
 			f.changes = s.getChanges(ctx, f.run)
 			if errs[i] = s.printSummary(f.run, f.changes, f.transcript.label); errs[i] == nil {
-				errs[i] = s.reportPublication(f.run)
+				errs[i] = cmp.Or(s.reportPublication(f.run), checkSaved(f.run, f.changes))
 			}
 		} else if !repairable(f.run) {
 			f.explainDetached()

@@ -66,8 +66,8 @@ func (s session) useOrigin(ctx context.Context, dir string, r *workspaces.RunReq
 	if err != nil {
 		return err
 	}
-	if len(upstream.Uncommitted) > 0 {
-		s.Warnf("%s has uncommitted changes, which are not included: %s", dir, gitsource.ListPaths(upstream.Uncommitted))
+	if len(upstream.Untracked) > 0 {
+		s.Warnf("%s has untracked files, which are not uploaded until you commit them: %s", dir, gitsource.ListPaths(upstream.Untracked))
 	}
 	r.Repository, r.Ref = upstream.URL, upstream.Branch
 	s.screen.statusf("Using %s of %s\n", r.Ref, r.Repository)

@@ -68,6 +68,14 @@ func (s session) getChanges(ctx context.Context, run workspaces.Run) workspaces.
 	return changes
 }
 
+// checkSaved is an error if the Revision lacks some of the agent's files. getChanges has named them.
+func checkSaved(run workspaces.Run, c workspaces.Changes) error {
+	if c.Incomplete {
+		return fault.New(fault.DeliveryFailed, "run %s: only a part of its work was saved", run.ID)
+	}
+	return nil
+}
+
 func (s session) warnOfAutosave(run workspaces.Run) {
 	if v := run.Delivery.Revision; v != nil && v.AutosavedAt != "" {
 		s.Warnf("run %s: its Revision is an autosave with the work as of %s; any later work was lost", run.ID, v.AutosavedAt)

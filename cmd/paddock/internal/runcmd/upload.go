@@ -62,8 +62,8 @@ func (s session) uploadBranch(ctx context.Context, dir string, r workspaces.RunR
 			return "", "", err
 		}
 	}
-	if len(source.Uncommitted) > 0 {
-		s.Warnf("%s has uncommitted changes, which are not included: %s", dir, gitsource.ListPaths(source.Uncommitted))
+	if len(source.Untracked) > 0 {
+		s.Warnf("%s has untracked files, which are not uploaded until you commit them: %s", dir, gitsource.ListPaths(source.Untracked))
 	}
 	url, err = s.uploadSource(ctx, source, dir)
 	return url, source.Branch, err

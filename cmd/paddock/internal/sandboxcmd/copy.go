@@ -28,7 +28,7 @@ func copyCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "cp SOURCE TARGET", Short: "Copy a file or directory to or from a sandbox", Args: cli.Args(2, 2),
 		Long: `Copy a file or directory to or from a sandbox. One side is SANDBOX:/path; the other is a local
-path, or - for standard input or output.
+path, or - for standard input or output. A relative path in the sandbox starts at its working directory.
 
 A directory's contents are copied into the target, which is created if needed; other files there
 are kept. Symbolic links below the target are replaced, not followed, except for links to
@@ -38,15 +38,18 @@ A file is copied into the target if that is an existing directory, or is in the 
 a slash. A new file gets the permission bits of its source; an existing file keeps its own.
 Blocks of zeros become holes, so a sparse file stays sparse.
 
-A download warns when it leaves a symbolic link that points outside the target, and a later download
-refuses to write through that link. Links that you made yourself are followed on the way to the target.`,
+A download leaves out the symbolic links that may lead outside the target, and lists them. Links that
+you made yourself are followed on the way to the target.`,
 		Example: `  paddock sandbox cp ./src $id:/work
   paddock sandbox cp $id:/etc/passwd .
-  paddock sandbox cp $id:/results ./results --max-size 1Gi --outside-links=false
+  paddock sandbox cp $id:/results ./results --max-size 1Gi
   echo hello | paddock sandbox cp - $id:/tmp/hello.txt`,
 		RunE: func(c *cobra.Command, args []string) error {
 			into, target, in := remotePath(args[1])
 			box, source, out := remotePath(args[0])
+			if in && out { // A local name may have a colon.
+				in, out = strings.HasPrefix(target, "/"), strings.HasPrefix(source, "/")
+			}
 			if in == out {
 				return fault.New(fault.InvalidInput, "exactly one of %q and %q must be SANDBOX:/path", args[0], args[1])
 			}
@@ -88,10 +91,10 @@ func isStdout(a *cli.App, target string) bool {
 	return outErr == nil && err == nil && os.SameFile(outInfo, info)
 }
 
-// remotePath parses SANDBOX:/path. On Windows, C:/path is local.
+// remotePath parses SANDBOX:PATH. On Windows, C:/path is local.
 func remotePath(s string) (id, path string, ok bool) {
 	id, path, ok = strings.Cut(s, ":")
-	return id, path, ok && strings.HasPrefix(path, "/") && !strings.Contains(id, "/") && filepath.VolumeName(s) == ""
+	return id, path, ok && id != "" && path != "" && !strings.Contains(id, "/") && filepath.VolumeName(s) == ""
 }
 
 // upload sends a file, or standard input, into a sandbox.

@@ -25,7 +25,7 @@ func (r *downloadRules) addFlags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&r.maxSize, "max-size", "", "fail a download whose files have more than this `SIZE` in all, counting holes: bytes, or with a unit such as 512Mi")
 	f.IntVar(&r.maxEntries, "max-entries", 0, "fail a download that has more than `N` files, directories and links")
-	f.BoolVar(&r.outsideLinks, "outside-links", true, "keep downloaded symbolic links that point outside the target, with a warning; false leaves them out")
+	f.BoolVar(&r.outsideLinks, "outside-links", false, "keep downloaded symbolic links that point outside the target, through which a program reaches your own files")
 }
 
 // parse checks the flags. An upload refuses them, because they would have no effect.

@@ -3,7 +3,6 @@ package sandboxcmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -56,8 +55,8 @@ func downloadTree(ctx context.Context, a *cli.App, api *client.Client, sandboxID
 	err = receiveTree(ctx, api, sandboxID, source, target, treetar.UnpackOptions{Limits: rules.limits(), Guard: guard, DropSpecialBits: true, ApplyRoot: created})
 	if err != nil && created {
 		_ = os.RemoveAll(target) // the first error matters more
-	} else {
-		warnOfLinks(a, target, guard.Outside)
+	} else if guard.LeaveOut {
+		listLeftOut(a, target, guard.Outside)
 	}
 	if limit, ok := errors.AsType[*treetar.LimitError](err); ok {
 		return rules.exceeded(source, limit.Entries)
@@ -65,21 +64,18 @@ func downloadTree(ctx context.Context, a *cli.App, api *client.Client, sandboxID
 	return err
 }
 
-// warnOfLinks names the first few of the links that point outside target.
-func warnOfLinks(a *cli.App, target string, links []treetar.Link) {
-	const shown = 3
-	if len(links) == 0 {
-		return
-	}
-	var names []string
+// listLeftOut names the links that a download has left out.
+func listLeftOut(a *cli.App, target string, links []treetar.Link) {
+	const shown = 100
 	for _, link := range links[:min(shown, len(links))] {
-		names = append(names, fmt.Sprintf("%.200s -> %.200s", link.Name, link.Target))
+		cli.Printf(a.Stderr, "left out: %.200s -> %.200s\n", link.Name, link.Target)
 	}
 	if len(links) > shown {
-		names = append(names, fmt.Sprintf("and %d more", len(links)-shown))
+		cli.Printf(a.Stderr, "left out: %d more links\n", len(links)-shown)
 	}
-	a.Warnf("the download left symbolic links that point outside %s: %s. A program that opens one reaches your own files. Pass --outside-links=false to leave them out.",
-		target, strings.Join(names, ", "))
+	if len(links) > 0 {
+		a.Warnf("these symbolic links may lead outside %s, to your own files; if you trust the sandbox, --outside-links keeps them", target)
+	}
 }
 
 // makeTarget is os.MkdirAll, and reports whether it has created dir itself.

@@ -22,7 +22,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "create [TEMPLATE|SNAPSHOT]", Short: "Create a sandbox from a template, snapshot or image", Args: spec.source.args,
 		Long: "Create a sandbox from a template (by ID or alias), a snapshot (by ID or name) or an image, and print its ID.\n" +
-			"If a template and a snapshot have the same name, it means the template.\n" +
+			"If a template and a snapshot have the same name, pass an ID instead.\n" +
 			"A sandbox from a snapshot inherits the settings that no flag gives, except labels and the name.",
 		Example: `  id=$(paddock sandbox create app)
   paddock sandbox create app --timeout 15m --on-timeout pause --auto-resume
@@ -52,7 +52,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f := c.Flags()
 	spec.addTo(a, c, &r, &res)
 	addNameFlag(c, &r)
-	f.BoolVar(&r.Reuse, "reuse", false, "with --name: if a sandbox has the name, print its ID instead of failing, and resume it if it is paused")
+	f.BoolVar(&r.Reuse, "reuse", false, "with --name: if a sandbox has the name, print its ID, and resume it if it is paused; fails if it lacks the policy, privileges or mounts that you state")
 	f.IntVar(&batch.count, "count", 1, "number of sandboxes to create in one batch")
 	f.BoolVar(&batch.all, "all-or-nothing", false, "with --count: if any sandbox fails, create none; --wait implies it")
 	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never or 0 means no timeout (default: a snapshot's, else never)")
@@ -72,9 +72,6 @@ func createOne(ctx context.Context, a *cli.App, api *client.Client, r client.San
 	}
 	if resp.Sandbox != nil && !resp.Reused {
 		warnUnreachable(a, resp.Sandbox)
-		if inheritsTimeout(r) {
-			warnShortLived(a, resp.Sandbox)
-		}
 	}
 	return a.Show(resp, func(w io.Writer) {
 		cli.Printf(w, "%v\n", resp.SandboxID)
@@ -105,23 +102,7 @@ func createBatch(ctx context.Context, a *cli.App, api *client.Client, r client.S
 	if err != nil {
 		return err
 	}
-	if inheritsTimeout(r) {
-		warnShortLived(a, firstCreated(ctx, api, resp))
-	}
 	return showBatch(a, resp)
-}
-
-// firstCreated returns a sandbox of a batch for a warning, or nil. It ignores errors, because the IDs matter more.
-func firstCreated(ctx context.Context, api *client.Client, resp client.SandboxBatchResponse) *client.Sandbox {
-	for _, item := range resp.Data {
-		if item.Error == nil {
-			if s, err := api.GetSandbox(ctx, item.SandboxID); err == nil {
-				return s
-			}
-			break
-		}
-	}
-	return nil
 }
 
 // showBatch prints the IDs of the created sandboxes and returns the first failure.

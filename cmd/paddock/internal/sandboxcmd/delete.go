@@ -57,7 +57,7 @@ the sandboxes of your own tenant. An operator can choose another tenant with --a
 			})
 		}),
 	}
-	a.SelectorFlags(c.Flags(), &labels, "label", "l", "delete the sandboxes with the label")
+	cli.SelectorFlag(c.Flags(), &labels, "label", "l", "delete the sandboxes with the label")
 	c.Flags().BoolVarP(&force, "force", "f", false, "succeed even if a sandbox does not exist; running ones are deleted without it, too")
 	return c
 }

@@ -51,12 +51,12 @@ func withoutAllowed(destinations []string, c *client.NetworkConfig) []string {
 	}
 	return slices.DeleteFunc(destinations, func(s string) bool {
 		if ip, err := netip.ParseAddr(s); err == nil {
-			return p.Allow.Contains(ip) && p.Reaches(ip)
+			return p.ListsAddress(ip) && p.Reaches(ip)
 		}
 		if e, ok := netpolicy.ParseEndpoint(s); ok {
 			return slices.Contains(p.PortsOf(e.Name), e.Port)
 		}
-		return netpolicy.Domain(s).In(p.AllowNames)
+		return p.ListsName(netpolicy.Domain(s))
 	})
 }
 
@@ -70,6 +70,7 @@ func updateSandbox(ctx context.Context, a *cli.App, api *client.Client, r client
 	if err != nil {
 		return nil, err
 	}
+	r.Network = netpolicy.KeepDenials(before.Network, r.Network)
 	if len(add) > 0 {
 		for _, entry := range add {
 			a.WarnHostBits("--add-allow-out", entry)

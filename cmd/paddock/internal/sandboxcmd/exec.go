@@ -1,6 +1,7 @@
 package sandboxcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,11 +71,7 @@ logs", and only the SDKs can read its last 256 KiB: to keep all of it, redirect 
 			if err := cli.RequireUTF8("the command, an argument or --cwd", append([]string{r.Cwd}, r.Command...)...); err != nil {
 				return err
 			}
-			if r.TimeoutMS = timeout.Milliseconds(); timeout > 0 {
-				r.TimeoutMS = max(1, r.TimeoutMS)
-			} else if timeout == 0 && !detach {
-				a.Warnf("--timeout 0 means the default of %s; for a command without a limit use --detach", execTimeout)
-			}
+			r.TimeoutMS = max(1, cmp.Or(timeout, inputTimeout).Milliseconds())
 			switch {
 			case timeout < 0:
 				return fault.New(fault.InvalidInput, "--timeout %s: must not be negative", timeout)
@@ -84,10 +81,8 @@ logs", and only the SDKs can read its last 256 KiB: to keep all of it, redirect 
 				return fault.New(fault.InvalidInput, "-t requires -i")
 			case detach && interactive:
 				return fault.New(fault.InvalidInput, "-d cannot be combined with -i")
-			case detach:
-				if c.Flags().Changed("timeout") {
-					a.Warnf("--timeout has no effect with --detach; to limit the command, run it under timeout(1)")
-				}
+			case detach && timeout > 0 && c.Flags().Changed("timeout"):
+				return fault.New(fault.InvalidInput, "-d cannot be combined with --timeout; to limit the command, run it under timeout(1)")
 			}
 			return a.WithSandbox(c.Context(), args[0], func(api *client.Client, id string) error {
 				if r.SandboxID = id; detach {
@@ -97,10 +92,11 @@ logs", and only the SDKs can read its last 256 KiB: to keep all of it, redirect 
 			})
 		},
 	}
+	cli.RefuseLateHelp(c)
 	f := c.Flags()
-	env.AddTo(a, f)
+	env.AddTo(f)
 	addProcessFlags(f, &r)
-	f.DurationVar(&timeout, "timeout", execTimeout, "kill the command after this time; with -i the default is 24h")
+	f.DurationVar(&timeout, "timeout", execTimeout, "kill the command after this time; 0 means the maximum of 24h, which is also the default with -i")
 	f.BoolVarP(&interactive, "stdin", "i", false, "pass standard input to the command while it runs")
 	f.BoolVarP(&onTerminal, "tty", "t", false, "run the command on a terminal; requires -i")
 	f.BoolVarP(&detach, "detach", "d", false, "run the command in the background and print its process ID")
@@ -109,7 +105,7 @@ logs", and only the SDKs can read its last 256 KiB: to keep all of it, redirect 
 
 // addProcessFlags adds the flags for a command's directory and user.
 func addProcessFlags(f *pflag.FlagSet, r *client.ExecRequest) {
-	f.StringVarP(&r.Cwd, "cwd", "w", "", "working directory; a relative one starts at the user's home directory")
+	f.StringVarP(&r.Cwd, "cwd", "w", "", "working directory; a relative one starts at the sandbox's, and ~ is the user's home")
 	cli.AliasFlag(f, "cwd", "workdir")
 	f.StringVarP(&r.User, "user", "u", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root)")
 }
@@ -125,7 +121,6 @@ func explainNotFound(err error, command []string) error {
 
 // runDetached starts a command and prints its process ID.
 func runDetached(ctx context.Context, a *cli.App, api *client.Client, r client.ExecRequest) error {
-	warnRelativeCwd(ctx, a, api, r)
 	pid, err := api.StartProcess(ctx, r)
 	if pid != 0 {
 		cli.Printf(a.Stdout, "%v\n", pid)
@@ -155,7 +150,6 @@ func isNullDevice(r io.Reader) bool {
 
 // runAttached runs a command with this process's streams. stdin may be nil.
 func runAttached(outer context.Context, a *cli.App, api *client.Client, r client.ExecRequest, stdin io.Reader, onTerminal bool) (err error) {
-	warnRelativeCwd(outer, a, api, r)
 	if outer.Err() != nil {
 		return signalStatus(int(syscall.SIGINT)) // interrupted before the command started
 	}

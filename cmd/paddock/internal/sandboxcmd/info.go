@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -63,7 +64,7 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 		cli.Field(w, "live", strings.Join(v.Downloads.Live, ","))
 	}
 	printNetwork(w, s.Network)
-	cli.Field(w, "exposed_ports", strings.ReplaceAll(strings.Trim(fmt.Sprint(s.Ports), "[]"), " ", ","))
+	cli.Field(w, "exposed_ports", formatPorts(s.Ports))
 	switch e := s.StartExit; {
 	case e == nil:
 	case e.Code < 0:
@@ -126,4 +127,13 @@ func metricsCommand(a *cli.App) *cobra.Command {
 			}))
 		}),
 	}
+}
+
+// formatPorts lists the exposed ports, apart from the guest's.
+func formatPorts(ports []int32) string {
+	if len(ports) == 0 {
+		return "all"
+	}
+	ports = slices.DeleteFunc(slices.Clone(ports), func(port int32) bool { return port == guestPort })
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(ports), "[]"), " ", ",")
 }

@@ -66,14 +66,3 @@ func idlePauseOf(c *cobra.Command, idle time.Duration) (ms int64, _ error) {
 	}
 	return idle.Milliseconds(), sandbox.CheckIdlePause(idle)
 }
-
-func inheritsTimeout(r client.SandboxCreateRequest) bool {
-	return r.SnapshotID != "" && r.Timeout == nil
-}
-
-// warnShortLived warns if the timeout that a copy has inherited is that of `sandbox run`, which its user never chose. s may be nil.
-func warnShortLived(a *cli.App, s *client.Sandbox) {
-	if s != nil && s.Timeout == client.Seconds(abandonedAfter) && s.OnTimeout == client.OnTimeoutKill {
-		a.Warnf("a copy inherits its source's timeout, and is deleted after %s without use; --timeout never prevents that", abandonedAfter)
-	}
-}

@@ -81,7 +81,8 @@ func timeoutCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "timeout SANDBOX DURATION", Short: "Set a sandbox's idle timeout", Args: cli.Args(2, 2),
 		Long: `Set a sandbox's idle timeout, such as 15m, and print when it expires. Each use of the sandbox
-restarts the timer. "never" disables the timeout, and 0 expires it immediately.`,
+restarts the timer. "never" disables the timeout. 0 pauses the sandbox now if its timeout pauses it,
+and is an error otherwise.`,
 		Example: `  paddock sandbox timeout $id 15m --on-timeout pause
   paddock sandbox timeout $id never`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -129,8 +130,9 @@ func updateCommand(a *cli.App) *cobra.Command {
 	var labels map[string]string
 	c := &cobra.Command{
 		Use: "update SANDBOX", Short: "Change a sandbox's network policy, ports or labels", Args: cli.Args(1, 1),
-		Long: `Change a sandbox's network policy, exposed ports or labels. A new policy replaces the whole previous
-policy, including its rules that inject secrets. New ports or labels also replace all previous ones.
+		Long: `Change a sandbox's network policy, exposed ports or labels. A new policy replaces the previous one,
+including its rules that inject secrets. The denials stay unless you pass --deny-out, which may be ''.
+New ports or labels replace all previous ones.
 To allow one more destination and keep the rest of the policy, use --add-allow-out.`,
 		Example: `  paddock sandbox update $id --port 8080 -l team=ml
   paddock sandbox update $id --allow-out '*.example.com'`,
@@ -157,7 +159,7 @@ To allow one more destination and keep the rest of the policy, use --add-allow-o
 	}
 	c.Flags().StringSliceVar(&add, "add-allow-out", nil, "like --allow-out, but keep the rest of the current policy")
 	c.Flags().Int32SliceVar(&ports, "port", nil, "port to expose")
-	a.PairFlags(c.Flags(), &labels, "label", "l", "label")
+	cli.PairFlag(c.Flags(), &labels, "label", "l", "label")
 	network.AddTo(c)
 	network.AddInjectTo(c)
 	return c

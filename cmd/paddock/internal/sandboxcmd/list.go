@@ -58,7 +58,7 @@ their ages. In a pipe, it has IDs and times, and no names; -o json has everythin
 	f.StringSliceVar(&q.States, "state", nil, "filter by state, such as RUNNING or PAUSED")
 	f.StringVar(&q.HostID, "node", "", "filter by host ID")
 	f.StringVar(&q.TemplateID, "template", "", "filter by template ID or alias")
-	a.SelectorFlags(f, &q.Labels, "label", "l", "filter by label")
+	cli.SelectorFlag(f, &q.Labels, "label", "l", "filter by label")
 	return c
 }
 

@@ -2,6 +2,7 @@ package sandboxcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -39,6 +40,7 @@ type runner struct {
 	source    []string // the template or snapshot; empty with --image
 
 	exec                            client.ExecRequest
+	entrypoint                      *string // replaces the image's, unless it is nil
 	timeout                         time.Duration
 	interactive, onTerminal, remove bool
 }
@@ -48,12 +50,12 @@ func runCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "run TEMPLATE|SNAPSHOT [-- COMMAND [ARG...]]", Short: "Run a command in a new sandbox, and delete the sandbox", Args: r.parseArgs,
 		Long: `Create a sandbox, run a command in it, delete the sandbox, and exit with the command's status.
-Without a command, open a shell. Signals, including Ctrl-C, are forwarded to the command, as by
+Without a command or --image, open a shell. Signals, including Ctrl-C, are forwarded to the command, as by
 "paddock sandbox exec". Flags after the command's first word are the command's.
 
-Unlike with "docker run", your command is not passed to the image's ENTRYPOINT. The image's own
-ENTRYPOINT and CMD run beside your command. With --image, you get a warning when that difference
-matters.
+With --image, this acts as "docker run --rm": your command replaces the image's CMD, and is passed
+to its ENTRYPOINT. Without a command, the image's CMD runs. A template's start command instead runs
+beside your command.
 
 If paddock is killed or loses its connection for good, the sandbox is deleted three minutes later.`,
 		Example: `  paddock sandbox run base -- python3 -c 'print(6 * 7)'
@@ -72,9 +74,13 @@ If paddock is killed or loses its connection for good, the sandbox is deleted th
 	addNameFlag(c, &r.create)
 	addProcessFlags(f, &r.exec)
 	f.Lookup("cwd").Usage = "working directory, which is created if it is missing"
-	f.DurationVar(&r.timeout, "timeout", inputTimeout, "kill the command after this time, at most 24h")
+	f.DurationVar(&r.timeout, "timeout", inputTimeout, "kill the command after this time; 0 means the maximum")
 	f.BoolVarP(&r.interactive, "stdin", "i", false, "pass standard input to the command while it runs")
 	f.BoolVarP(&r.onTerminal, "tty", "t", false, "run the command on a terminal; requires -i")
+	f.Func("entrypoint", "with --image, run this `program` instead of the image's ENTRYPOINT and CMD; \"\" runs your command alone", func(program string) error {
+		r.entrypoint = &program
+		return nil
+	})
 	f.BoolVar(&r.remove, "rm", true, "")
 	f.Lookup("rm").Hidden = true // Docker's flag for what this command always does
 	return c
@@ -102,14 +108,16 @@ func (r *runner) parseArgs(c *cobra.Command, args []string) error {
 
 // prepare completes both requests, so that a bad command line creates nothing.
 func (r *runner) prepare(c *cobra.Command) error {
-	if len(r.exec.Command) == 0 {
+	if len(r.exec.Command) == 0 && r.create.Image == "" {
 		r.exec.Command, r.interactive, r.onTerminal = DefaultShell(), true, r.onTerminal || HasTerminal(r.app)
 	}
 	switch {
 	case !r.remove:
 		return &fault.Error{Code: fault.InvalidInput, Message: "--rm=false: this command always deletes its sandbox", Remedy: "use `paddock sandbox create`, and then `paddock sandbox exec`"}
-	case r.timeout <= 0 || r.timeout > inputTimeout:
-		return fault.New(fault.InvalidInput, "--timeout %s: must be positive, and at most 24h", r.timeout)
+	case r.entrypoint != nil && r.create.Image == "":
+		return fault.New(fault.InvalidInput, "--entrypoint requires --image")
+	case r.timeout < 0 || r.timeout > inputTimeout:
+		return fault.New(fault.InvalidInput, "--timeout %s: must be 0 to 24h", r.timeout)
 	case r.onTerminal && !r.interactive:
 		return fault.New(fault.InvalidInput, "-t requires -i")
 	case r.onTerminal && !cli.IsTerminal(r.app.Stdin):
@@ -120,10 +128,18 @@ func (r *runner) prepare(c *cobra.Command) error {
 	if err := cli.RequireUTF8("the command, an argument or --cwd", append([]string{r.exec.Cwd}, r.exec.Command...)...); err != nil {
 		return err
 	}
-	r.exec.TimeoutMS = max(1, r.timeout.Milliseconds())
+	r.exec.TimeoutMS = max(1, cmp.Or(r.timeout, inputTimeout).Milliseconds())
 	r.create.RequestID = "run-" + strings.ToLower(rand.Text())
 	r.create.Timeout, r.create.OnTimeout = new(client.Seconds(abandonedAfter)), client.OnTimeoutKill
-	return r.spec.apply(r.app, c, r.source)
+	r.create.Throwaway = true
+	if err := r.spec.apply(r.app, c, r.source); err != nil || r.create.Image == "" {
+		return err
+	}
+	if len(r.create.Containers) == 0 {
+		r.create.Containers = []client.Container{{}}
+	}
+	r.create.Containers[0].NoStart = true
+	return nil
 }
 
 func (r *runner) run(c *cobra.Command, api *client.Client) error {
@@ -145,7 +161,7 @@ func (r *runner) run(c *cobra.Command, api *client.Client) error {
 	})
 	if err != nil {
 		if creating.Err() == nil {
-			return explainImageCommand(err, r.create.Image)
+			return err
 		}
 		// The master may have created the sandbox already. If this fails too, its timeout deletes it.
 		bounded, cancel := context.WithTimeout(uninterrupted, signalTimeout)
@@ -164,8 +180,10 @@ func (r *runner) run(c *cobra.Command, api *client.Client) error {
 	if created.Sandbox != nil {
 		warnUnreachable(r.app, created.Sandbox)
 	}
-	if r.create.Image != "" && created.Sandbox != nil {
-		warnOfImageCommands(ctx, r.app, api, created.Sandbox.TemplateID, r.exec.Command)
+	if r.create.Image != "" {
+		if r.exec.Command, err = r.imageCommand(ctx, api, created.Sandbox.TemplateID); err != nil && ctx.Err() == nil {
+			return err
+		}
 	}
 	if err := r.createWorkdir(ctx, api); err != nil && ctx.Err() == nil { // runAttached reports an interrupt
 		return err

@@ -44,7 +44,7 @@ terminal, the shell reads its commands from standard input.`,
 			})
 		},
 	}
-	env.AddTo(a, c.Flags())
+	env.AddTo(c.Flags())
 	addProcessFlags(c.Flags(), &r)
 	return c
 }

@@ -1,7 +1,6 @@
 package sandboxcmd
 
 import (
-	"context"
 	"io"
 	"time"
 
@@ -24,9 +23,6 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 			return a.WithSandbox(c.Context(), args[0], func(api *client.Client, id string) error {
 				r.SandboxID, r.Memory = id, memory()
 				s, err := api.CreateSnapshot(c.Context(), r)
-				if err == nil {
-					warnHiddenByTemplate(c.Context(), a, api, r.Name)
-				}
 				return a.ShowResult(s, err, func(w io.Writer) {
 					cli.Printf(w, "%v\n", s.SnapshotID)
 					cli.Printf(a.Stderr, "saved on %s, %d MiB%s\n", s.HostID, (s.SizeBytes+1<<20-1)>>20, durableNote(s.Durable))
@@ -38,16 +34,6 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 	c.Flags().BoolVar(&r.Durable, "durable", false, durableUsage)
 	memory = memoryFlag(c)
 	return c
-}
-
-// warnHiddenByTemplate warns if `paddock sandbox create NAME` would start from a template instead of the new snapshot.
-func warnHiddenByTemplate(ctx context.Context, a *cli.App, api *client.Client, name string) {
-	if name == "" {
-		return
-	}
-	if _, err := api.GetTemplate(ctx, name); err == nil {
-		a.Warnf("%q also names a template, which `paddock sandbox create` and `run` prefer; give them the snapshot's ID", name)
-	}
 }
 
 func rollbackCommand(a *cli.App) *cobra.Command {
@@ -86,9 +72,6 @@ func cloneCommand(a *cli.App) *cobra.Command {
 			resp, err := api.CloneSandbox(c.Context(), r)
 			if err != nil {
 				return err
-			}
-			if r.Timeout == nil {
-				warnShortLived(a, firstCreated(c.Context(), api, resp))
 			}
 			return showBatch(a, resp)
 		}),

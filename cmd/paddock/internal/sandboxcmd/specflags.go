@@ -1,6 +1,7 @@
 package sandboxcmd
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -30,9 +31,9 @@ type specFlags struct {
 func (s *specFlags) addTo(a *cli.App, c *cobra.Command, r *client.SandboxCreateRequest, res *client.ResourceSpec) {
 	s.r, s.res = r, res
 	f := c.Flags()
-	s.env.AddTo(a, f)
-	a.PairFlags(f, &r.Labels, "label", "l", "label")
-	f.Int32SliceVar(&r.Ports, "port", nil, "port to expose, in addition to the template's; the proxy then also reaches a server on 127.0.0.1")
+	s.env.AddTo(f)
+	cli.PairFlag(f, &r.Labels, "label", "l", "label")
+	f.Int32SliceVar(&r.Ports, "port", nil, "port that the proxy serves to anyone who knows the sandbox's ID, in addition to the template's")
 	f.StringVar(&res.Shm, "shm-size", "", "size of /dev/shm, such as 256Mi or 1g; its files count toward the memory limit (default: the template's, else 64Mi)")
 	f.StringVar(&res.CPU, "cpu", "", "CPU, such as 500m, unless the template sets it without a maximum")
 	f.StringVar(&res.Mem, "memory", "", "memory, such as 1Gi or 512m, unless the template sets it without a maximum; the default unit is Mi")
@@ -51,14 +52,17 @@ func (s *specFlags) addTo(a *cli.App, c *cobra.Command, r *client.SandboxCreateR
 	s.source.addTo(c, r)
 }
 
-// send calls create, which sends the request. The argument TEMPLATE|SNAPSHOT means a template if there is one. If there is
-// none, send changes the request to start from the snapshot of that name, and calls create again.
+// send calls create, which sends the request. The argument TEMPLATE|SNAPSHOT means a template if there is one, and must not
+// mean both. If there is no template, send changes the request to start from the snapshot of that name, and calls create again.
 func (s *specFlags) send(c *cobra.Command, api *client.Client, create func() error) error {
 	if err := s.downloads.CreateVolume(c.Context(), api); err != nil {
 		return err
 	}
-	err := create()
 	name := s.r.TemplateID
+	if err := checkUnambiguous(c.Context(), api, name); err != nil {
+		return err
+	}
+	err := create()
 	switch {
 	case name == "":
 		return err
@@ -78,6 +82,19 @@ func (s *specFlags) send(c *cobra.Command, api *client.Client, create func() err
 		return err // the request is not even valid for a snapshot, so the conflict is real
 	}
 	return again
+}
+
+// checkUnambiguous rejects a name that both a template and a snapshot have. It leaves all other errors to the create.
+func checkUnambiguous(ctx context.Context, api *client.Client, name string) error {
+	if name == "" {
+		return nil
+	}
+	if s, _ := api.GetSnapshot(ctx, name); s != nil {
+		if t, err := api.GetTemplate(ctx, name); err == nil {
+			return fault.New(fault.InvalidInput, "%q names both template %s and snapshot %s; pass one of these IDs", name, t.TemplateID, s.SnapshotID)
+		}
+	}
+	return nil
 }
 
 // apply checks the flags and completes the request. args has the template or snapshot, if any.

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,10 +25,10 @@ type portURL struct {
 
 func urlCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "url SANDBOX PORT", Short: "Print the URL of a sandbox's port", Args: cli.Args(2, 2),
-		Long: `Print the URL at which the proxy reaches an HTTP server in a sandbox. This command does not expose
-the port. If the server listens only on 127.0.0.1, expose its port with --port when you create or
-update the sandbox.`,
+		Use: "url SANDBOX PORT", Short: "Expose a sandbox's port, and print its URL", Args: cli.Args(2, 2),
+		Long: `Print the URL at which the proxy reaches an HTTP server in a sandbox. This exposes the port:
+from then on, anyone who has the URL and reaches the proxy can use the server, unless the sandbox
+was created with --no-public-traffic. To close it again, use "paddock sandbox update --port".`,
 		Example: "  curl $(paddock sandbox url $id 8080)",
 		RunE: func(c *cobra.Command, args []string) error {
 			port, err := strconv.ParseUint(args[1], 10, 16)
@@ -52,12 +50,6 @@ func findURL(ctx context.Context, a *cli.App, api *client.Client, id string, por
 		return u, err
 	case s.Status == client.SandboxTerminating || s.Status == client.SandboxTerminated:
 		return u, fault.New(fault.SandboxGone, "sandbox %s has terminated (reason: %s)", s.SandboxID, s.Reason)
-	case len(s.Ports) > 0 && !slices.Contains(s.Ports, port) && port != guestPort:
-		list := strings.ReplaceAll(strings.Trim(fmt.Sprint(append(s.Ports, port)), "[]"), " ", ",")
-		return u, &fault.Error{
-			Code: fault.PortNotOpen, Message: fmt.Sprintf("sandbox %s does not expose port %d", s.SandboxID, port),
-			Remedy: "run `paddock sandbox update " + s.SandboxID + " --port " + list + "`",
-		}
 	}
 	endpoints, err := api.GetEndpoints(ctx)
 	if err != nil {
@@ -68,6 +60,11 @@ func findURL(ctx context.Context, a *cli.App, api *client.Client, id string, por
 		return u, &fault.Error{
 			Code: fault.Unsupported, Message: "the master does not know the proxy's address",
 			Remedy: fmt.Sprintf("run `paddock sandbox port-forward %s %d`, or ask the operator to set console.port_url", s.SandboxID, port),
+		}
+	}
+	if port != guestPort && !s.Exposes(port) {
+		if _, err := api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, AddPort: port}); err != nil {
+			return u, err
 		}
 	}
 	if n := s.Network; n != nil && n.AllowPublicTraffic != nil && !*n.AllowPublicTraffic {

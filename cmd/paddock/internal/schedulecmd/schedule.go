@@ -74,8 +74,8 @@ func (w *requestFlags) add(a *cli.App, c *cobra.Command) {
 	f.StringVarP(&w.file, "file", "f", "", "create request in YAML or JSON; - reads standard input; other flags override its fields")
 	f.StringVar(&w.res.CPU, "cpu", "", "CPU, such as 500m, unless the template sets it without a maximum")
 	f.StringVar(&w.res.Mem, "memory", "", "memory, such as 1Gi, unless the template sets it without a maximum")
-	a.PairFlags(f, &w.labels, "label", "l", "label")
-	a.PairFlags(f, &w.annotations, "annotation", "", "annotation")
+	cli.PairFlag(f, &w.labels, "label", "l", "label")
+	cli.PairFlag(f, &w.annotations, "annotation", "", "annotation")
 	f.StringVar(&w.kind, "instance-type", "", "instance type of the host (default: the template's)")
 	f.StringSliceVar(&w.scope, "node", nil, "restrict placement to these hosts or zones")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/plainhttp"
 	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/templates/starter"
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -38,6 +39,7 @@ func loadForContainer(a *cli.App) (*config.Loaded, error) {
 		{"master.listen", "PADDOCK_MASTER_LISTEN", onAllInterfaces(l.Master.Listen)},
 		{"proxy.listen", "PADDOCK_PROXY_LISTEN", onAllInterfaces(l.Proxy.Listen)},
 		{"e2b.listen", "PADDOCK_E2B_LISTEN", onAllInterfaces(config.DefaultE2BListen)},
+		{"tls.insecure_http", plainhttp.Variable, "true"}, // Only the ports that its user publishes leave the machine.
 		{"cubelet.on_stop", "PADDOCK_ON_STOP", "pause"},
 		{"cubelet.node_id", "PADDOCK_NODE_ID", containerNodeID(l.Config)},
 	}
@@ -125,7 +127,7 @@ func containerName() string {
 // provideBase imports or builds the template base, unless it exists. The command runs in a child, so
 // that the server does not keep its memory.
 func (p *process) provideBase(ctx context.Context, a *cli.App) error {
-	api := client.New(p.cfg.Master.Addr, p.cfg.Auth.APIKey.Reveal(), client.WithTLSConfig(p.controlKeys.ClientTLS()))
+	api := client.New(p.cfg.Master.Addr, p.cfg.Auth.APIKey.Reveal(), client.WithInsecureHTTP(), client.WithTLSConfig(p.controlKeys.ClientTLS()))
 	if _, err := api.GetTemplate(ctx, template.StarterBase); !errors.Is(err, fault.TemplateNotFound) {
 		return err
 	}

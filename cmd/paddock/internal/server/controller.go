@@ -47,7 +47,7 @@ func (p *process) openController(ctx context.Context, standalone bool) error {
 	}
 	role, err := controller.New(controller.Deps{
 		Config: c, LeaseTime: p.cfg.Control.LeaseTime, Cloud: conn, Log: log, Metrics: p.metrics,
-		Master: client.New(p.cfg.Master.Addr, p.cfg.Auth.APIKey.Reveal(), client.WithTLSConfig(p.controlKeys.ClientTLS())), ClusterCAFile: p.controlKeys.CAFile(),
+		Master: client.New(p.cfg.Master.Addr, p.cfg.Auth.APIKey.Reveal(), client.WithInsecureHTTP(), client.WithTLSConfig(p.controlKeys.ClientTLS())), ClusterCAFile: p.controlKeys.CAFile(),
 	})
 	if err != nil {
 		return err

@@ -144,6 +144,9 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string, cont
 		return err
 	}
 	cfg := loaded.Config
+	if err := cfg.CheckPlaintext(roles); err != nil {
+		return err
+	}
 	defer func() { err = orDiskFull(err) }()
 	dir, err := datadir.Open(cfg.DataDir)
 	if err != nil {

@@ -35,7 +35,7 @@ func createCommand(a *cli.App) *cobra.Command {
 		}
 		if config := network.Config(a, c); config != nil {
 			if request["cube_network_config"] != nil || request["cubevs_context"] != nil {
-				a.Warnf("the network flags replace the whole network policy of %s", fromFile.Name)
+				return fault.New(fault.InvalidInput, "%s has a network policy, so put the network flags into it", fromFile.Name)
 			}
 			delete(request, "cubevs_context")
 			request["cube_network_config"] = config

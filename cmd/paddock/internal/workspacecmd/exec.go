@@ -26,6 +26,7 @@ func execCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock workspace exec site -- git status --short",
 	}
 	r := execFlags(a, c)
+	cli.RefuseLateHelp(c)
 	onTerminal := c.Flags().BoolP("tty", "t", false, "run the command on a terminal")
 	c.RunE = withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 		r.Command = args[1:]
@@ -54,7 +55,7 @@ func shellCommand(a *cli.App) *cobra.Command {
 func execFlags(a *cli.App, c *cobra.Command) *client.ExecRequest {
 	r := &client.ExecRequest{Cwd: nodelink.CheckoutDir}
 	var env cli.EnvFlags
-	env.AddTo(a, c.Flags())
+	env.AddTo(c.Flags())
 	c.PreRunE = func(*cobra.Command, []string) (err error) {
 		r.Envs, err = env.Values(a)
 		return err

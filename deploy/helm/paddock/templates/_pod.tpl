@@ -120,3 +120,8 @@ whose health route depends on another server has no LIVE-PATH: an outage must no
       - {key: {{ . }}, path: {{ $dir }}/{{ . }}}
     {{- end }}
 {{- end -}}
+
+{{/* Turning TLS off is the operator's choice of plain HTTP. */}}
+{{- define "paddock.plainEnv" -}}
+- {name: PADDOCK_INSECURE_HTTP, value: {{ not .Values.tls.enabled | quote }}}
+{{- end -}}

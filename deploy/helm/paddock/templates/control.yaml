@@ -82,6 +82,7 @@ spec:
           command: [paddock, {{ $role }}]
           env:
             - {name: PADDOCK_CONFIG, value: /etc/paddock/paddock.yaml}
+            {{- include "paddock.plainEnv" $ | nindent 12 }}
             - {name: PADDOCK_DATA_DIR, value: {{ ternary "/srv/paddock/data" "/scratch/data" $single }}}
             - {name: HOME, value: /scratch}
             - {name: TMPDIR, value: /scratch}

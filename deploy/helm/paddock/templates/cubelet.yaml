@@ -58,6 +58,7 @@ spec:
           command: [paddock, cubelet]
           env:
             - {name: PADDOCK_CONFIG, value: /etc/paddock/paddock.yaml}
+            {{- include "paddock.plainEnv" $ | nindent 12 }}
             - {name: PADDOCK_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             {{- /* The kubelet evicts pods below 15% by default. */}}
             {{- if not (hasKey (.Values.config.cubelet | default dict) "min_free_disk_percent") }}

@@ -37,6 +37,7 @@ spec:
       env:
         - {name: PADDOCK_ADDRESS, value: {{ include "paddock.url" (list . "master") | quote }}}
         - {name: PADDOCK_CLOUD_ADDRESS, value: {{ include "paddock.url" (list . "cloud") | quote }}}
+        {{- include "paddock.plainEnv" . | nindent 8 }}
         - {name: IMAGE, value: {{ quote .Values.tests.image }}}
         {{- include "paddock.authEnv" (list . "api-key") | nindent 8 }}
         {{- if .Values.tls.enabled }}

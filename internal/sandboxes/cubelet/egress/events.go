@@ -48,15 +48,17 @@ func explain(e network.Event, policy network.Policy) outcome {
 		o.Reason = "no policy can allow this address"
 	case network.Proxied(policy) && e.Protocol == "udp" && (o.Port == 80 || o.Port == 443):
 		o.Reason = "QUIC cannot pass the egress proxy"
-	case policy.Reaches(ip) && (policy.Allow.Contains(ip) || len(policy.DenyNames) == 0):
+	case policy.Reaches(ip) && len(policy.DenyNames) == 0:
 		o.Reason = "a port of the control plane, or too many connections"
 	case e.Protocol == "tcp" && slices.Contains(policy.PortsOf(e.Name), o.Port):
 		o.Reason = "the address has expired; the program must resolve the name again"
-	case policy.CheckNames && e.Name.In(policy.AllowNames) || len(policy.PortsOf(e.Name)) > 0:
+	case policy.CheckNames && policy.ListsName(e.Name) || len(policy.PortsOf(e.Name)) > 0:
 		o.Reason, o.AllowOut = "a domain allows only TCP ports 80 and 443, or the TCP port given with it", ip.String()
 		if e.Protocol == "tcp" {
 			o.AllowOut = netpolicy.Endpoint{Name: e.Name, Port: o.Port}.String()
 		}
+	case policy.ListsAddress(ip) && policy.Reaches(ip):
+		o.Reason = "the address of a denied domain, a port of the control plane, or too many connections"
 	default:
 		o.AllowOut = ip.String()
 	}
@@ -66,7 +68,7 @@ func explain(e network.Event, policy network.Policy) outcome {
 // frozenOut reports whether only the sandbox's recording keeps it from the destination of e.
 func frozenOut(e network.Event, policy network.Policy) bool {
 	ip := e.To.Addr()
-	listed := slices.Contains(policy.PortsOf(e.Name), e.To.Port()) || !policy.CheckNames && e.Name.In(policy.AllowNames)
+	listed := slices.Contains(policy.PortsOf(e.Name), e.To.Port()) || !policy.CheckNames && policy.ListsName(e.Name)
 	return (policy.AllowsByDefault() || listed && policy.Freezes(e.Name)) && netpolicy.Placeholders.Contains(ip) || policy.Reaches(ip) && !policy.ListsAddress(ip)
 }
 

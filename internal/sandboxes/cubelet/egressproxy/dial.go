@@ -95,7 +95,7 @@ func (c *config) candidates(ctx context.Context, to target) (ips []netip.Addr, a
 	}
 	// exempt reports whether ip may be an address of a denied domain.
 	exempt := func(c *config, ip netip.Addr) bool {
-		return c.allowsAnyName(ip) || byName && (c.Policy.CheckNames || c.Policy.Lists(to.name, to.port))
+		return c.allowsAnyName(ip) || to.name != "" && (c.Policy.CheckNames || c.Policy.Lists(to.name, to.port))
 	}
 	var cleared []netip.Addr
 	for _, ip := range a.ips {
@@ -117,7 +117,9 @@ func (c *config) candidates(ctx context.Context, to target) (ips []netip.Addr, a
 
 // checkSentName is candidates for a name that the upstream proxy resolves. Only denied networks need its addresses.
 func (c *config) checkSentName(to target) (allows func(*config, netip.Addr) bool, _ error) {
-	needsAddresses := func(c *config) bool { return !c.Policy.Lists(to.name, to.port) && c.Policy.DeniesPublicNetworks() }
+	needsAddresses := func(c *config) bool {
+		return c.Policy.Override.AppliesTo(to.name) || !c.Policy.Lists(to.name, to.port) && c.Policy.DeniesPublicNetworks()
+	}
 	var a answer
 	if needsAddresses(c) {
 		if a, _ = c.resolver.lookup(to.name); len(a.ips) == 0 { // whatever the cause
@@ -125,7 +127,7 @@ func (c *config) checkSentName(to target) (allows func(*config, netip.Addr) bool
 		}
 	}
 	return func(next *config, _ netip.Addr) bool {
-		denied := func(ip netip.Addr) bool { return !next.Policy.Reaches(ip) }
+		denied := func(ip netip.Addr) bool { return !next.reachesResolved(to, nil, ip) }
 		return next.Policy.SendsName(to.name, to.port) && (!needsAddresses(next) || len(a.ips) > 0 && !slices.ContainsFunc(a.ips, denied))
 	}, nil
 }

@@ -178,7 +178,9 @@ func (x *frozenRequest) replay(e recording.Entry) error {
 func (x *frozenRequest) start(e recording.Entry) {
 	x.started = true
 	x.w.Header()["Content-Type"] = nil // so that net/http does not guess one
-	for name, value := range e.Header {
+	own := recording.Digests{}         // A redirect often repeats the request's query, and some programs check that.
+	own.Conceal(x.uri)
+	for name, value := range e.WithURLs(own.Reveal).WithURLs(x.client.sandbox.queries.reveal).Header {
 		x.w.Header().Set(name, value)
 	}
 	x.client.meter.note(x.name, nil)

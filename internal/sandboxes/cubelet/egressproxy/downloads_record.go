@@ -8,6 +8,8 @@ import (
 	"math"
 	"net/http"
 	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/proxywire"
@@ -21,13 +23,16 @@ const stallTimeout = 2 * time.Minute
 // record stores the server's response, unless another request has done so meanwhile. It fetches the whole body, even if
 // the program wants a part or leaves. A program that wants all of it gets it while it arrives, because some wait only seconds.
 func (x *frozenRequest) record() error {
-	release, err := x.client.sandbox.awaitTurn(x.r.Context(), x.key)
+	release, err := x.client.sandbox.awaitTurn(x.r.Context(), x.key.Concealed())
 	if err != nil {
 		panic(http.ErrAbortHandler) // The program has left, and the other request logs the outcome.
 	}
 	defer release()
 	if _, err := x.dir.Lookup(x.key); !errors.Is(err, recordingdir.ErrNoEntry) {
 		return nil
+	}
+	if recording.HasDigests(x.uri) {
+		return errConcealed
 	}
 	conn, _, err := x.client.sandbox.dialHTTP(x.to, protocolHTTP1)
 	if err != nil {
@@ -45,6 +50,11 @@ func (x *frozenRequest) record() error {
 	if e.Status == http.StatusOK && response.ContentLength < 0 && len(response.TransferEncoding) == 0 {
 		return errUnframed
 	}
+	e.WithURLs(x.client.sandbox.queries.remember)
+	if e.Status >= http.StatusMultipleChoices && strings.ContainsAny(x.uri+e.Header["Location"], "?#") { // Redirects and errors often repeat the URL.
+		response.Body = http.NoBody
+		delete(e.Header, "Content-Encoding")
+	}
 	draft, err := x.dir.NewDraft()
 	if err != nil {
 		return x.storageRefusal(err)
@@ -58,6 +68,31 @@ func (x *frozenRequest) record() error {
 		}
 	}
 	return x.store(draft, e, response.Body, copyTo)
+}
+
+// maxRecordedQueries bounds the parameters that a sandbox's recordedQueries has.
+const maxRecordedQueries = 4096
+
+// recordedQueries has the queries of the latest redirects that a sandbox has recorded. The recording has only their
+// digests, but the program needs the real URL to follow one.
+type recordedQueries struct {
+	mu             sync.Mutex
+	newer, earlier recording.Digests
+}
+
+func (q *recordedQueries) remember(url string) string {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.newer == nil || len(q.newer) >= maxRecordedQueries/2 {
+		q.newer, q.earlier = recording.Digests{}, q.newer
+	}
+	return q.newer.Conceal(url)
+}
+
+func (q *recordedQueries) reveal(url string) string {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.earlier.Reveal(q.newer.Reveal(url))
 }
 
 // awaitTurn makes the requests for one key take turns, so that all get the first response.

@@ -30,6 +30,7 @@ var (
 	errMethod      = &refusal{Blocked, http.StatusForbidden, "only GET and HEAD requests can be recorded or replayed"}
 	errMethodAgain = &refusal{Blocked, http.StatusForbidden, "only GET and HEAD requests can be replayed; the recorded run did without this request too"}
 	errLongRequest = &refusal{Blocked, http.StatusForbidden, "the URL or the Accept header is too long for a recording"}
+	errConcealed   = &refusal{Blocked, http.StatusForbidden, "an earlier sandbox recorded the redirect to this URL without following it, and its query is not stored; record into a new task"}
 	errMixed       = &refusal{Blocked, http.StatusMisdirectedRequest, "recorded and live domains need separate connections, and recorded ones need HTTP/1"}
 	errPartial     = &refusal{Failed, http.StatusBadGateway, "the server sent only a part of the body, which was not recorded"}
 	errUnframed    = &refusal{Failed, http.StatusBadGateway, "the response has neither a length nor chunks, so it may be incomplete and was not recorded; make the domain live"}

@@ -84,6 +84,9 @@ func (r *resolver) query(name netpolicy.Domain) (answer, error) {
 
 // checkDenied refuses ip if a denied domain resolves to it, or if that cannot be ruled out.
 func (c *config) checkDenied(ctx context.Context, ip netip.Addr) error {
+	if len(c.resolver.servers) == 0 { // No name resolves, so none has this address.
+		return nil
+	}
 	lookups, ctx := errgroup.WithContext(ctx)
 	lookups.SetLimit(maxDeniedLookups)
 	names := slices.Clone(c.Policy.DenyNames)

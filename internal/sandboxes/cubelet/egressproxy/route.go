@@ -43,6 +43,8 @@ func (c *config) route(name netpolicy.Domain, dialed netip.AddrPort) (target, er
 		return target{}, errNameless
 	case c.allowsAnyName(dialed.Addr()):
 		return byAddress, nil
+	case name != "" && p.ListsAddress(dialed.Addr()) && p.Reaches(dialed.Addr()) && !p.Denies(name):
+		return target{name, dialed.Addr(), dialed.Port()}, nil
 	case p.Lists(name, dialed.Port()):
 		return byName, nil
 	case !p.Reaches(dialed.Addr()):
@@ -71,7 +73,7 @@ func (c *config) decrypts(name netpolicy.Domain, dialed netip.AddrPort) bool {
 
 // allowsAnyName reports whether the address rules allow ip, and no denied domain can override them.
 func (c *config) allowsAnyName(ip netip.Addr) bool {
-	return c.Policy.Reaches(ip) && (len(c.Policy.DenyNames) == 0 || c.Policy.ListsAddress(ip))
+	return c.Policy.Reaches(ip) && len(c.Policy.DenyNames) == 0
 }
 
 // ignoresNames reports whether all connections to dialed pass unchanged.
@@ -83,7 +85,7 @@ func (c *config) ignoresNames(dialed netip.AddrPort) bool {
 func (c *config) reachesResolved(to target, aliases []netpolicy.Domain, ip netip.Addr) bool {
 	p := &c.Policy
 	if p.Lists(to.name, to.port) {
-		return netpolicy.Policy{Internet: true, Allow: p.Allow}.Reaches(ip)
+		return p.NameReaches(to.name, ip)
 	}
 	return p.Reaches(ip) && !p.Denies(to.name) && !slices.ContainsFunc(aliases, p.Denies)
 }

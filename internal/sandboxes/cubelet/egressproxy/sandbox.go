@@ -54,7 +54,8 @@ type sandbox struct {
 
 	recording   atomic.Pointer[recordingdir.Dir] // nil until its volume is mounted
 	fetches     sync.Map                         // has a channel for each recording.Key that is being recorded
-	downloading atomic.Int64                     // requests for recorded names that are in progress
+	queries     recordedQueries
+	downloading atomic.Int64 // requests for recorded names that are in progress
 
 	mu           sync.Mutex
 	leases       map[*lease]struct{}

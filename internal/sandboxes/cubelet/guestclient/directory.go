@@ -20,6 +20,9 @@ const maxEntries = 1000
 // ListDirectory returns one page of a directory. envd's protocol has no paging, so headers ask for
 // it. Other guests ignore them and send the whole directory.
 func (g *Client) ListDirectory(ctx context.Context, r *hostpb.ListDirectoryRequest) (*hostpb.ListDirectoryResponse, error) {
+	if err := g.Resolve(ctx, &r.Path, r.GetUser()); err != nil {
+		return nil, err
+	}
 	request := requestAs(r.GetUser(), &envdpb.ListDirRequest{Path: r.GetPath(), Depth: 1})
 	request.Header().Set("X-Paddock-After", url.QueryEscape(r.GetAfter()))
 	request.Header().Set("X-Paddock-Limit", strconv.Itoa(min(int(r.GetLimit()), maxEntries)+1)) // one more shows that a page follows

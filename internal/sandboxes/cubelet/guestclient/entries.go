@@ -20,6 +20,9 @@ const headerSingle = "X-Paddock-Single"
 
 // StatFile describes the file that a path leads to. Like stat(2), it does not find a dangling link.
 func (g *Client) StatFile(ctx context.Context, path, user string) (*hostpb.DirectoryEntry, error) {
+	if err := g.Resolve(ctx, &path, user); err != nil {
+		return nil, err
+	}
 	entry, err := g.find(ctx, path, user)
 	if err != nil {
 		return nil, err
@@ -52,6 +55,9 @@ func (g *Client) find(ctx context.Context, name, user string) (*envdpb.EntryInfo
 // RemoveFile removes a file, a link or a directory. envd's Remove takes a whole tree and accepts a
 // missing path, so this looks at the path first.
 func (g *Client) RemoveFile(ctx context.Context, r *hostpb.RemoveFileRequest) error {
+	if err := g.Resolve(ctx, &r.Path, r.GetUser()); err != nil {
+		return err
+	}
 	entry, err := g.find(ctx, r.GetPath(), r.GetUser())
 	if err != nil {
 		return err
@@ -83,6 +89,9 @@ func (g *Client) RemoveFile(ctx context.Context, r *hostpb.RemoveFileRequest) er
 
 // MakeDirectory creates a directory and its parents, unless it exists.
 func (g *Client) MakeDirectory(ctx context.Context, path, user string) error {
+	if err := g.Resolve(ctx, &path, user); err != nil {
+		return err
+	}
 	_, err := g.files().MakeDir(ctx, requestAs(user, &envdpb.MakeDirRequest{Path: path}))
 	if connect.CodeOf(err) != connect.CodeAlreadyExists {
 		return RPCFault(err)
@@ -94,7 +103,20 @@ func (g *Client) MakeDirectory(ctx context.Context, path, user string) error {
 	return err
 }
 
-// Paths returns where a user's relative paths start, and where that user's commands start by default.
+// Resolve makes a relative path start where a user's commands do. In envd's protocol, it would start at the home directory.
+func (g *Client) Resolve(ctx context.Context, name *string, user string) error {
+	if *name == "" || *name == "~" || strings.HasPrefix(*name, "~/") || path.IsAbs(*name) {
+		return nil
+	}
+	paths, err := g.Paths(ctx, user)
+	if err != nil {
+		return err
+	}
+	*name = strings.TrimSuffix(paths.GetWorkingDir(), "/") + "/" + *name // Join would remove ".." before links are resolved.
+	return nil
+}
+
+// Paths returns a user's home directory, and where that user's commands start by default.
 func (g *Client) Paths(ctx context.Context, user string) (*hostpb.GetPathsResponse, error) {
 	var paths struct {
 		Home       string `json:"home"`

@@ -39,6 +39,9 @@ func fileQuery(endpoint, path, user string) string {
 
 // ReadFile returns the contents of a file or archive, and a message with its size and mode.
 func (g *Client) ReadFile(ctx context.Context, r *hostpb.ReadFileRequest) (io.ReadCloser, *hostpb.ReadFileResponse, error) {
+	if err := g.Resolve(ctx, &r.Path, r.GetUser()); err != nil {
+		return nil, nil, err
+	}
 	response, err := g.do(ctx, http.MethodGet, fileQuery(endpointFor(r), r.GetPath(), r.GetUser()), nil, "")
 	if err != nil {
 		return nil, nil, err
@@ -56,6 +59,9 @@ func (g *Client) ReadFile(ctx context.Context, r *hostpb.ReadFileRequest) (io.Re
 
 // WriteFile stores data as a file, or unpacks it if the target is an archive.
 func (g *Client) WriteFile(ctx context.Context, t *hostpb.WriteFileTarget, user string, data io.Reader) (*hostpb.WriteFileResponse, error) {
+	if err := g.Resolve(ctx, &t.Path, user); err != nil {
+		return nil, err
+	}
 	method, to, header := http.MethodPost, t.GetPath(), http.Header{"Content-Type": {"application/octet-stream"}, headerSparse: {"true"}}
 	if t.GetArchive() {
 		method = http.MethodPut

@@ -58,7 +58,7 @@ func (s *Server) attach(ctx context.Context, stream hostpb.HostService_AttachSer
 	defer command.Close()
 	defer context.AfterFunc(ctx, command.Close)()
 	hungUp := make(chan struct{})
-	go sendToCommand(stream, command, hungUp) // ends with this call
+	go sendToCommand(ctx, stream, i.Guest(), command, hungUp) // ends with this call
 	var id string
 	var exited bool
 	defer func() {
@@ -92,11 +92,18 @@ func (s *Server) attach(ctx context.Context, stream hostpb.HostService_AttachSer
 }
 
 // sendToCommand passes on the client's messages. Errors appear on the receiving side.
-func sendToCommand(stream hostpb.HostService_AttachServer, command *guestclient.Command, hungUp chan<- struct{}) {
+func sendToCommand(ctx context.Context, stream hostpb.HostService_AttachServer, guest *guestclient.Client, command *guestclient.Command, hungUp chan<- struct{}) {
 	for {
 		m, err := stream.Recv()
 		if m.GetHangUp() {
 			close(hungUp)
+		}
+		if start := m.GetStart(); start != nil {
+			// The guest reports an invalid user itself, when it gets the command.
+			if err := guest.Resolve(ctx, &start.Cwd, start.GetUser()); err != nil && errors.Is(err, fault.GuestUnreachable) {
+				command.Close()
+				return
+			}
 		}
 		if err != nil || command.Send(m) != nil || m.GetHangUp() {
 			return

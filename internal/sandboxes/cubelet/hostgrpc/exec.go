@@ -38,6 +38,9 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 	// Stops forwardInput when the call returns.
 	ctx, cancel := i.Use(stream.Context())
 	defer cancel()
+	if err := i.Guest().Resolve(ctx, &start.Cwd, start.GetUser()); err != nil {
+		return i.Explain(err)
+	}
 	process := &envdpb.ProcessConfig{Cmd: start.GetCommand()[0], Args: start.GetCommand()[1:], Envs: start.GetEnvs()}
 	if start.GetCwd() != "" {
 		process.Cwd = proto.String(start.GetCwd())

@@ -27,7 +27,7 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 	if to == nil || to.GetPort() < 1 || to.GetPort() > 65535 {
 		return fault.New(fault.InvalidInput, "forward: the first message must specify a sandbox and a port between 1 and 65535")
 	}
-	i, port, err := s.c.ExposedPort(to.GetSandboxId(), to.GetGeneration(), to.GetPort())
+	i, port, err := s.c.ExposedPort(to)
 	if err != nil {
 		return err
 	}

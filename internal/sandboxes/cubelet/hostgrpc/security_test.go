@@ -48,7 +48,7 @@ func TestUnknownSecurityFieldsAreRefused(t *testing.T) {
 
 // Hosts of version 0.3.0 ignore unknown fields, and may return after an upgrade is finalized.
 func TestHostsOfEveryRollingReleaseKnowTheSecurityFields(t *testing.T) {
-	known := map[protoreflect.Name]int{"Egress": 7, "InjectRule": 5, "EgressSecrets": 4, "Resolver": 3, "Privileges": 4, "HostMount": 3, "VolumeMount": 5, "ReadOnlyVolume": 3, "Downloads": 2}
+	known := map[protoreflect.Name]int{"Egress": 8, "InjectRule": 5, "EgressSecrets": 4, "Resolver": 3, "Privileges": 4, "HostMount": 3, "VolumeMount": 5, "ReadOnlyVolume": 3, "Downloads": 2}
 	fields := map[protoreflect.Name]int{}
 	for name := range SecurityMessages {
 		fields[name] = hostpb.File_paddock_host_v1_host_proto.Messages().ByName(name).Fields().Len()

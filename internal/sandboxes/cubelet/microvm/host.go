@@ -22,7 +22,6 @@ type Host struct {
 	Version  string
 	Complete bool   // it can save and restore machines
 	Accel    string // kvm or tcg
-	NoKVM    error  // why the setting auto chose tcg
 	cpu      processor
 }
 
@@ -64,17 +63,12 @@ func Inspect(ctx context.Context, cfg config.MicroVM) (Host, error) {
 	if cfg.Accel == "tcg" {
 		return inspect(ctx, cfg.QEMU, "tcg")
 	}
-	h, noKVM := inspect(ctx, cfg.QEMU, "kvm")
-	if noKVM == nil {
-		return h, nil
-	}
-	if cfg.Accel == "kvm" {
+	h, err := inspect(ctx, cfg.QEMU, "kvm")
+	if err != nil {
 		return h, &fault.Error{
-			Code: fault.BadConfig, Message: "cubelet.microvm.accel is kvm", Cause: noKVM,
-			Remedy: "let a group other than root's write /dev/kvm; `paddock doctor` checks that",
+			Code: fault.BadConfig, Message: "the driver microvm needs KVM", Cause: err,
+			Remedy: "let a group other than root's write /dev/kvm, which `paddock doctor` checks; for trusted code, cubelet.microvm.accel: tcg emulates instead",
 		}
 	}
-	h, err := inspect(ctx, cfg.QEMU, "tcg")
-	h.NoKVM = noKVM
-	return h, err
+	return h, nil
 }

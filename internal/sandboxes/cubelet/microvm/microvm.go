@@ -59,9 +59,6 @@ func Open(cfg config.MicroVM, root, store string, booted *prepared.Cache, log *s
 	if err != nil {
 		return nil, err
 	}
-	if qemu.NoKVM != nil {
-		log.Warn("KVM is unusable, so microVMs are emulated, which is slow and not a security boundary; set cubelet.microvm.accel to kvm to forbid that, or to tcg to choose it", slog.String("error", qemu.NoKVM.Error()))
-	}
 	d := &Driver{Host: qemu, log: log, cfg: cfg, root: root, backings: filepath.Join(store, "backings"), booted: booted}
 	return d, errors.Join(os.MkdirAll(root, 0o700), os.MkdirAll(d.backings, 0o700))
 }

@@ -220,7 +220,7 @@ func TestInsideOneMachine(t *testing.T) {
 }
 
 // The wrapper stands for a QEMU without access to KVM, in a directory that only root can reach.
-func TestFallbackToEmulationIsReported(t *testing.T) {
+func TestEmulationIsNoFallback(t *testing.T) {
 	cfg, dir := runtimetest.MicroVM(t), filepath.Join(t.TempDir(), "qemu")
 	cfg.QEMU, cfg.Accel = filepath.Join(dir, "qemu"), "kvm"
 	const wrapper = "#!/bin/sh\ncase $* in *'-accel kvm'*) echo no KVM here >&2; exit 1;; *-kernel*) exit 1;; esac\nexec qemu-system-x86_64 \"$@\"\n"
@@ -228,16 +228,7 @@ func TestFallbackToEmulationIsReported(t *testing.T) {
 	if _, err := microvm.Inspect(testContext(t), cfg); err == nil || !strings.Contains(err.Error(), "no KVM here") {
 		t.Errorf("with accel kvm: %v", err)
 	}
-	cfg.Accel = "auto"
-	var log bytes.Buffer
-	d, err := microvm.Open(cfg, t.TempDir(), t.TempDir(), newCache(t), slog.New(slog.NewTextHandler(&log, nil)))
-	if check(t, err); d.Host.Accel != "tcg" || !regexp.MustCompile("WARN.*emulated.*no KVM here").Match(log.Bytes()) {
-		t.Errorf("accelerator %s; the cubelet's log: %s", d.Host.Accel, &log)
-	}
-	w := newHarness(t, cfg)
-	s := w.New(t, runtimetest.Options{})
-	_, startErr := w.Driver.Start(testContext(t), s)
-	if text, err := os.ReadFile(s.Log); !bytes.Contains(text, []byte("this sandbox is emulated")) {
-		t.Errorf("the sandbox's log: %q, %v, %v", text, err, startErr)
+	if _, err := microvm.Open(cfg, t.TempDir(), t.TempDir(), newCache(t), slog.New(slog.DiscardHandler)); err == nil {
+		t.Error("the driver opened without KVM")
 	}
 }

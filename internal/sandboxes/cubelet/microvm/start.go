@@ -101,9 +101,6 @@ func (d *Driver) start(ctx context.Context, s runtime.Sandbox, run func(*start) 
 	if err := errors.Join(os.Mkdir(filepath.Join(d.root, s.ID), 0o700), os.MkdirAll(s.Dir, 0o700)); err != nil {
 		return runtime.Process{}, err
 	}
-	if d.Host.NoKVM != nil {
-		note(s.Log, "the host cannot use KVM, so this sandbox is emulated, which is slow and not a security boundary")
-	}
 	st := &start{sandbox: s, record: record{Shape: shapeOf(s), Runtime: d.Host.runtime(), processor: d.Host.cpu, Template: s.Image, Disk: filepath.Join(s.Dir, diskFile)}}
 	for _, disk := range s.Disks {
 		if !disk.ReadOnly { // which needs no flush, and whose superblock may have other times on each host

@@ -30,7 +30,7 @@ func (r *resolver) refreshDenied(ctx context.Context, policy Policy, done func()
 	defer done()
 	var names []*deniedName
 	for _, name := range policy.DenyNames {
-		if policy.AllowsByDefault() && !name.Wildcard() && policy.Denies(name) {
+		if (policy.AllowsByDefault() || len(policy.Allow) > 0) && !name.Wildcard() && policy.Denies(name) {
 			names = append(names, &deniedName{name: name})
 		}
 	}

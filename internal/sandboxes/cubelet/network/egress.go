@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"text/template"
 
@@ -23,13 +24,8 @@ type Policy = netpolicy.Policy
 // removeCovered drops the prefixes that another entry covers, because the kernel rejects sets with
 // overlapping intervals.
 func removeCovered(list []netip.Prefix) (result []netip.Prefix) {
-	for i, p := range list {
-		covered := false
-		for j, other := range list {
-			wider := other.Bits() < p.Bits() || other.Bits() == p.Bits() && j < i
-			covered = covered || wider && other.Contains(p.Addr())
-		}
-		if !covered {
+	for _, p := range slices.SortedFunc(slices.Values(list), netip.Prefix.Compare) { // A network precedes those that it covers.
+		if len(result) == 0 || !result[len(result)-1].Contains(p.Addr()) {
 			result = append(result, p.Masked())
 		}
 	}
@@ -55,7 +51,8 @@ var defaultFlows = flowLimits{Open: 4096, PerSecond: 200, Burst: 4096}
 // permitScript writes the chain of one sandbox. Packets that the chain does not accept are rejected.
 // Replies and always-denied destinations never reach it. The denied set always contains the sandbox's own
 // address, so that flushing the set rejects everything. If the sandbox is proxied, the chain rejects HTTP and
-// HTTPS that missed the redirect, and QUIC except to the addresses that the policy lists.
+// HTTPS that missed the redirect, and QUIC except to the addresses that the policy lists. Names are more specific than
+// networks, so a listed network admits no address of a denied name.
 var permitScript = template.Must(template.New("nft").Parse(`
 add chain inet {{.Table}} {{.Chain}}
 flush chain inet {{.Table}} {{.Chain}}
@@ -71,9 +68,10 @@ add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 ct count over {{.
 {{if .Proxied}}add rule inet {{.Table}} {{.Chain}} ct status dnat ip daddr {{.Gateway}} tcp dport {{.ProxyPort}} ` + admit + `
 add rule inet {{.Table}} {{.Chain}} tcp dport { 80, 443 } return{{end}}
 add rule inet {{.Table}} {{.Chain}} fib daddr type != unicast return
-{{with .Private}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } ` + admit + `{{end}}
-add rule inet {{.Table}} {{.Chain}} ip daddr { ` + formatSet(outbound.Intranets) + ` } return
-{{with .Public}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } ` + admit + `{{end}}
+{{define "not denied"}}{{if .Resolver}}ip saddr @{{.Chain}}_denied ip daddr != @{{.Chain}}_denied {{end}}{{end}}
+{{with .Private}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } {{template "not denied" $}}` + admit + `{{end}}
+add rule inet {{.Table}} {{.Chain}} ip daddr { ` + formatSet(outbound.Intranets) + ` } {{with .Private}}ip daddr != { {{.}} } {{end}}return
+{{with .Public}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } {{template "not denied" $}}` + admit + `{{end}}
 {{if .Proxied}}add rule inet {{.Table}} {{.Chain}} udp dport { 80, 443 } return{{end}}
 {{if .Ports}}add rule inet {{.Table}} {{.Chain}} ip daddr . tcp dport @{{.Chain}}_ports ` + admit + `{{end}}
 {{if and .Resolver (not .CheckNames)}}add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_allowed ` + admit + `{{end}}
@@ -114,7 +112,7 @@ type chainParams struct {
 func chainOf(slot int) string { return fmt.Sprintf("s%d", slot) }
 
 func (p *Pool) chainParams(n Network, policy Policy) chainParams {
-	s := chainParams{Table: p.table(), Chain: chainOf(n.Slot), Link: p.link(n.Slot), IP: n.IP, Internet: policy.Internet}
+	s := chainParams{Table: p.table(), Chain: chainOf(n.Slot), Link: p.link(n.Slot), IP: n.IP}
 	s.Names, s.Resolver, s.HadResolver = policy.HasNames(), policy.UsesResolver(), p.resolverOf(n) != nil
 	s.Gateway, s.Port, s.Flows, s.Floor = p.Gateway(), resolverPort, p.flows, p.flowFloor()
 	s.Version = 1 + rand.Int32N(math.MaxInt32) // random, to differ from those of earlier processes
@@ -123,27 +121,12 @@ func (p *Pool) chainParams(n Network, policy Policy) chainParams {
 	p.mu.Lock()
 	s.HadRules = p.hasRules[n.Slot]
 	p.mu.Unlock()
-	inside := policy.Private()
-	var outside []netip.Prefix
-	for _, a := range policy.Allow {
-		switch {
-		case inside.Covers(a):
-		case a.Bits() == 0: // allows the whole internet and overrides Deny
-			s.Internet, policy.Deny = true, nil
-		default:
-			outside = append(outside, a)
-		}
+	s.Internet = policy.AllowsByDefault() && policy.Downloads == nil // A recording is reached only through the egress proxy.
+	private, public := policy.Listed()
+	s.Private, s.Public = formatSet(private), formatSet(public)
+	if s.Internet {
+		s.Deny = formatSet(policy.Deny)
 	}
-	for _, d := range policy.Deny {
-		if d.Bits() == 0 {
-			s.Internet, policy.Deny = false, nil
-			break
-		}
-	}
-	if policy.Downloads != nil { // The internet is reached only through the egress proxy.
-		s.Internet = false
-	}
-	s.Private, s.Public, s.Deny = formatSet(inside), formatSet(outside), formatSet(policy.Deny)
 	return s
 }
 
@@ -281,4 +264,16 @@ func enableForwarding() error {
 		return fmt.Errorf("IP forwarding is disabled and could not be enabled (sysctl net.ipv4.ip_forward=1): %w", err)
 	}
 	return nil
+}
+
+// TryPolicy installs the rules of a sandbox that does not exist, to find out whether the kernel has all that they need.
+// Use it only in a network namespace that is then thrown away.
+func (p *Pool) TryPolicy(ctx context.Context) error {
+	const slot = 0
+	policy := Policy{Internet: true, AllowPorts: []netpolicy.Endpoint{{Name: "example.com", Port: 22}}, CheckNames: true}
+	script := bytes.NewBufferString(p.addressSets(slot).script(resolved{}))
+	if err := permitScript.Execute(script, p.chainParams(Network{Slot: slot, IP: p.address(slot).String()}, policy)); err != nil {
+		return err
+	}
+	return p.nft(ctx, script, "-f", "-")
 }

@@ -183,18 +183,20 @@ func TestEgressPolicies(t *testing.T) {
 		policy network.Policy
 		open   []string // the addresses reachable on port 7000
 	}{
-		"nothing":          {network.Policy{}, nil},
-		"deny alone":       {network.Policy{Deny: prefixes("203.0.113.0/24")}, nil},
-		"internet":         {network.Policy{Internet: true}, []string{public, other}},
-		"internet but one": {network.Policy{Internet: true, Deny: prefixes("203.0.113.0/24")}, []string{public}},
-		"allow wins":       {network.Policy{Internet: true, Deny: prefixes("0.0.0.0/0"), Allow: prefixes("203.0.113.9/32")}, []string{other}},
-		"allow all":        {network.Policy{Allow: prefixes("0.0.0.0/0"), Deny: prefixes("203.0.113.0/24")}, []string{public, other}},
-		"one address":      {network.Policy{Allow: prefixes("203.0.113.9/32")}, []string{other}},
-		"overlap":          {network.Policy{Allow: prefixes("203.0.113.9/32", "203.0.113.0/24", "203.0.113.0/24", "203.0.112.0/24")}, []string{other}},
-		"one of the LAN":   {network.Policy{Allow: prefixes("10.77.0.2/32")}, []string{lan}},
-		"all of the LAN":   {network.Policy{Allow: prefixes("10.0.0.0/8")}, []string{lan, lanToo}},
-		"wider than a LAN": {network.Policy{Allow: prefixes("0.0.0.0/1", "128.0.0.0/1")}, []string{public, other}},
-		"always denied":    {network.Policy{Internet: true, Allow: prefixes("169.254.0.0/16", "198.51.100.1/32", "10.228.3.0/24", "127.0.0.0/8", "0.0.0.0/0")}, []string{public, other}},
+		"nothing":           {network.Policy{}, nil},
+		"deny alone":        {network.Policy{Deny: prefixes("203.0.113.0/24")}, nil},
+		"internet":          {network.Policy{Internet: true}, []string{public, other}},
+		"internet but one":  {network.Policy{Internet: true, Deny: prefixes("203.0.113.0/24")}, []string{public}},
+		"allow wins":        {network.Policy{Internet: true, Deny: prefixes("0.0.0.0/0"), Allow: prefixes("203.0.113.9/32")}, []string{other}},
+		"allow all":         {network.Policy{Allow: prefixes("0.0.0.0/0"), Deny: prefixes("203.0.113.0/24")}, []string{public}},
+		"a tie":             {network.Policy{Allow: prefixes("203.0.113.0/24"), Deny: prefixes("203.0.113.0/24")}, nil},
+		"a part of the LAN": {network.Policy{Allow: prefixes("10.0.0.0/8"), Deny: prefixes("10.77.0.2/32")}, []string{lanToo}},
+		"one address":       {network.Policy{Allow: prefixes("203.0.113.9/32")}, []string{other}},
+		"overlap":           {network.Policy{Allow: prefixes("203.0.113.9/32", "203.0.113.0/24", "203.0.113.0/24", "203.0.112.0/24")}, []string{other}},
+		"one of the LAN":    {network.Policy{Allow: prefixes("10.77.0.2/32")}, []string{lan}},
+		"all of the LAN":    {network.Policy{Allow: prefixes("10.0.0.0/8")}, []string{lan, lanToo}},
+		"wider than a LAN":  {network.Policy{Allow: prefixes("0.0.0.0/1", "128.0.0.0/1")}, []string{public, other}},
+		"always denied":     {network.Policy{Internet: true, Allow: prefixes("169.254.0.0/16", "198.51.100.1/32", "10.228.3.0/24", "127.0.0.0/8", "0.0.0.0/0")}, []string{public, other}},
 	} {
 		n := createNetwork(t, p, "it", c.policy) // no subtests: they would run on other threads
 		for _, to := range all {

@@ -73,7 +73,7 @@ func (p *Pool) observePacket(verdict string, packet []byte) {
 		if e.continued {
 			return
 		}
-		e.Unreachable = !p.eligible(Policy{Allow: []netip.Prefix{netip.PrefixFrom(to, 32)}}, to)
+		e.Unreachable = !p.eligible(Policy{Allow: []netip.Prefix{netip.PrefixFrom(to, 32)}}, "", to)
 	}
 	if r != nil {
 		e.Name = r.answered.nameOf(to)

@@ -54,7 +54,7 @@ func without(list []record, drop func(record) bool) []record {
 // validUnder returns the records that are still valid under policy.
 func (l resolved) validUnder(policy Policy, now time.Time) resolved {
 	return resolved{
-		Allowed:    without(l.Allowed, func(r record) bool { return !r.Name.In(policy.AllowNames) || !r.Until.After(now) }),
+		Allowed:    without(l.Allowed, func(r record) bool { return !policy.ListsName(r.Name) || !r.Until.After(now) }),
 		Ports:      without(l.Ports, func(r record) bool { return !slices.Contains(policy.PortsOf(r.Name), r.Port) || !r.Until.After(now) }),
 		Denied:     without(l.Denied, func(r record) bool { return !slices.Contains(policy.DenyNames, r.Name) || !policy.Denies(r.Name) }),
 		Restricted: without(l.Restricted, func(r record) bool { return len(policy.PortsOf(r.Name)) == 0 || !policy.Denies(r.Name) }),

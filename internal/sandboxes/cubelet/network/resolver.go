@@ -237,12 +237,12 @@ func (r *resolver) answer(ctx context.Context, queryName string, qtype uint16) d
 		return r.placeholder(name, qtype)
 	}
 	a, err := dnsproxy.Lookup(ctx, r.pool.NameServers(policy), string(name), qtype)
-	ips := a.KeepAddresses(func(ip netip.Addr) bool { return r.pool.eligible(policy, ip) })
+	ips := a.KeepAddresses(func(ip netip.Addr) bool { return r.pool.eligible(policy, name, ip) })
 	switch {
 	case upstream && len(ips) == 0:
 		return r.placeholder(name, qtype)
 	case err != nil:
-	case name.In(policy.AllowNames) || len(policy.PortsOf(name)) > 0:
+	case policy.ListsName(name) || len(policy.PortsOf(name)) > 0:
 		err = r.allow(name, ips, a.TTL)
 	case slices.ContainsFunc(a.Aliases(), func(alias string) bool { return policy.Denies(netpolicy.Domain(alias)) }):
 		r.observeBlocked(name, false)
@@ -270,7 +270,7 @@ func (r *resolver) allow(name netpolicy.Domain, ips []netip.Addr, ttl time.Durat
 			*list, renewed = renew(current, name, port, ips, now.Add(ttl+grace), maxAllowed), true
 		}
 	}
-	if name.In(r.policy.AllowNames) {
+	if r.policy.ListsName(name) {
 		add(&next.Allowed, 0)
 	}
 	for _, port := range r.policy.PortsOf(name) {
@@ -289,8 +289,8 @@ func (r *resolver) allow(name netpolicy.Domain, ips []netip.Addr, ttl time.Durat
 
 // eligible reports whether a name may resolve to ip. A domain's owner controls its addresses, so they must
 // be public or explicitly allowed. The rules enforce this independently.
-func (p *Pool) eligible(policy Policy, ip netip.Addr) bool {
-	if !(Policy{Internet: true, Allow: policy.Allow}).Reaches(ip) || p.subnet.Contains(ip) {
+func (p *Pool) eligible(policy Policy, name netpolicy.Domain, ip netip.Addr) bool {
+	if !policy.NameReaches(name, ip) || p.subnet.Contains(ip) {
 		return false
 	}
 	routes, err := netlink.RouteGet(ip.AsSlice())
@@ -305,7 +305,7 @@ func (p *Pool) eligible(policy Policy, ip netip.Addr) bool {
 func (p *Pool) NameServers(policy Policy) []netip.Addr {
 	servers := slices.Clone(policy.DNS.HostServers)
 	if len(policy.DNS.Servers) > 0 {
-		servers = slices.DeleteFunc(slices.Clone(policy.DNS.Servers), func(ip netip.Addr) bool { return !p.eligible(policy, ip) })
+		servers = slices.DeleteFunc(slices.Clone(policy.DNS.Servers), func(ip netip.Addr) bool { return !p.eligible(policy, "", ip) })
 	}
 	if !policy.AllowsByDefault() && !policy.AllowsNames() { // denying a name must not give access to another name server
 		servers = slices.DeleteFunc(servers, func(ip netip.Addr) bool { return !policy.Reaches(ip) })

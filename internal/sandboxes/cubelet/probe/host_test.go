@@ -56,3 +56,11 @@ func TestSysctlAtLeast(t *testing.T) {
 		t.Error("a missing setting passed")
 	}
 }
+
+func TestOldKernelsAreRefused(t *testing.T) {
+	for release, works := range map[string]bool{"4.18.0-553.el8_10.x86_64": false, "5.4.0-216-generic": false, "5.10.0-33-amd64": true, "6.1.0": true, "unknown": false} {
+		if err := probe.CheckRelease(release); (err == nil) != works {
+			t.Errorf("%s: %v", release, err)
+		}
+	}
+}

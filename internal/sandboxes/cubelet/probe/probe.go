@@ -89,7 +89,10 @@ func Rules(ctx context.Context) error {
 		return inNewNamespaces(unix.CLONE_NEWNET, func() error {
 			pool := network.New("0000", netip.MustParsePrefix("10.0.0.0/24"))
 			defer pool.Stop()
-			return pool.Open(ctx)
+			if err := pool.Open(ctx); err != nil {
+				return err
+			}
+			return pool.TryPolicy(ctx)
 		})
 	})
 }

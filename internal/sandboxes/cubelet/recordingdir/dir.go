@@ -130,7 +130,7 @@ func (d *Dir) readIndex() error {
 		return err
 	}
 	// Other calls wait in ready, so this needs no lock, and Close can interrupt it.
-	if _, err = recording.Scan(index, func(e recording.Entry, _ int64, length int) { d.noteLocked(e.Key, length) }); err != nil || !d.Writable {
+	if _, err = recording.Scan(index, func(e recording.Entry, _ int64, length int) { d.noteLocked(e.Key.Concealed(), length) }); err != nil || !d.Writable {
 		return err
 	}
 	return index.Truncate(d.end) // removes an interrupted write
@@ -152,7 +152,7 @@ func (d *Dir) Lookup(k recording.Key) (recording.Entry, error) {
 		return recording.Entry{}, err
 	}
 	d.mu.Lock()
-	at, known := d.lines[digestOf(k)]
+	at, known := d.lines[digestOf(k.Concealed())]
 	d.mu.Unlock()
 	if !known {
 		return recording.Entry{}, ErrNoEntry
@@ -164,11 +164,14 @@ func (d *Dir) Lookup(k recording.Key) (recording.Entry, error) {
 	return recording.ParseLine(line)
 }
 
-// Add appends an entry whose body, if it has one, is stored. It does nothing if the key has an entry.
+// Add appends an entry whose body, if it has one, is stored. It stores no query, and does nothing if
+// the key has an entry.
 func (d *Dir) Add(e recording.Entry) error {
 	if err := d.ready(); err != nil {
 		return err
 	}
+	e = e.WithURLs(recording.Digests(nil).Conceal)
+	e.Key = e.Concealed()
 	line, ok := e.Line()
 	d.mu.Lock()
 	defer d.mu.Unlock()

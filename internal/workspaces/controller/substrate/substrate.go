@@ -134,6 +134,7 @@ func (s *Substrate) createRequest(r Request) (client.SandboxCreateRequest, error
 		Labels:  map[string]string{LabelEffect: r.EffectID, LabelWorkspace: r.WorkspaceID},
 		Containers: []client.Container{{Resources: &client.ResourceSpec{
 			CPU: strconv.FormatInt(cpu, 10) + "m", Mem: strconv.FormatInt(kibibytes(memory), 10) + "Ki",
+			DefaultCPU: r.Spec.GetCpuMillis() == 0, DefaultMem: r.Spec.GetMemoryBytes() == 0,
 		}}},
 	}
 	if run := r.Spec.GetRunId(); run != "" {

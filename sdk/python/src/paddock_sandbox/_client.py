@@ -90,17 +90,18 @@ class AsyncClient:
         """Creates a sandbox from a template, an image or a snapshot. If the call is cancelled or fails, none remains.
 
         `wait` is how long to queue for room, and for an image's first build. `reuse` returns the sandbox that has `name`,
-        if there is one. `timeout` ends the sandbox after that long without use, and `idle_pause` pauses it until its
-        next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
+        if there is one and it has the policy, privileges and volumes that you state. `timeout` ends the sandbox after that
+        long without use, and `idle_pause` pauses it until its next use.
+        `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
         `gpu` is a number of whole NVIDIA cards, and `gpu_types` lists the acceptable models, such as "H100".
         An option that the template overrides is an error.
 
         `record="VOLUME[:TASK]"` stores the sandbox's downloads in a volume, which is created if it is missing, and
-        `replay="VOLUME[@VERSION][:TASK]"` answers them from it. Both allow all domains unless `network` says which.
+        `replay="VOLUME[@VERSION][:TASK]"` answers them from it. Both allow all domains unless `network` or the template says which.
         The domains in `live` are reached as usual, and never stored.
 
-        With `keep=True`, a `with` block leaves the sandbox running, and with `keep=False` it deletes even one that `reuse` has found.
+        A `with` block deletes the sandbox, unless you pass `reuse=True` or `keep=True`. With `keep=False`, it always does.
         """
         if sum(source is not None for source in (template, image, snapshot)) != 1:
             raise invalid("a sandbox needs exactly one source", "pass a template, image or snapshot")
@@ -128,31 +129,24 @@ class AsyncClient:
             **_wire.registry_login(registry_auth),
         }
         if recording := _recordings.mount(record, replay, texts(live)):
-            body |= {"named_volumes": [*(volumes or ()), recording], "cube_network_config": _recordings.with_all_domains(network)}
+            body |= {"named_volumes": [*(volumes or ()), recording]}
             if not recording.read_only:
                 await _recordings.provide_volume(self._http, recording.name)
-        if "security_context" in container and image is None:
-            body = _wire.encode(body)  # The body is sent twice, and may contain an iterator.
-            await _create.check_security(self._http, body, user, capabilities)
 
         async def accept(answer: Json) -> AsyncSandbox:
-            _create.check_honored(answer)
-            found = bool(answer.get("reused"))
-            caution = "so reuse=True will not find it again; pass keep=True to keep it, or keep=False" if reuse and keep is None else ""
-            return AsyncSandbox(self._http, answer.get("sandbox"), found if keep is None else keep, created=not found, caution=caution)
+            return AsyncSandbox(self._http, answer.get("sandbox"), reuse if keep is None else keep, created=not answer.get("reused"))
 
         return await _create.create(self._http, "/cube/sandbox", body, accept, wait)
 
-    async def get(self, sandbox: str, *, keep: bool | None = None) -> AsyncSandbox:
-        """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID. A `with` block deletes it, unless `keep` is true."""
-        caution = "although it did not create it; pass keep=True to get() to keep it, or keep=False" if keep is None else ""
-        return AsyncSandbox(self._http, (await self._http.get("/cube/sandbox/find", ref=sandbox)).get("sandbox"), bool(keep), caution=caution)
+    async def get(self, sandbox: str, *, keep: bool = True) -> AsyncSandbox:
+        """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID. A `with` block deletes it only with `keep=False`."""
+        return AsyncSandbox(self._http, (await self._http.get("/cube/sandbox/find", ref=sandbox)).get("sandbox"), keep is not False)
 
     async def sandboxes(self, *, labels: Mapping[str, object] | None = None, states: Sequence[str] | None = None) -> list[AsyncSandbox]:
         """Returns the sandboxes that have all of `labels`, newest first. Without `states`, it omits terminated ones."""
         selectors = [f"{key}={value}" for key, value in (labels or {}).items()]
         found = await self._http.pages("/cube/sandbox/list", label=selectors, state=texts(states))
-        return [AsyncSandbox(self._http, info, caution="although it did not create it; call delete() if you mean that") for info in found]
+        return [AsyncSandbox(self._http, info, keep=True) for info in found]
 
     async def queue(self) -> list[models.WaitingCreates]:
         """Returns the creates that wait for room, and why."""

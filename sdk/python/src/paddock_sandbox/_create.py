@@ -1,11 +1,10 @@
-"""Creates sandboxes as they were requested, and so that none is left if the caller does not get them."""
+"""Creates sandboxes so that none is left if the caller does not get them."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from ._errors import InvalidError, PaddockError
+from ._errors import PaddockError
 from ._http import Json, Repeat, Transport
-from ._remedies import for_python
 from ._shutdown import Cleanup
 from ._tasks import finish
 from ._wire import encode, request_id
@@ -31,18 +30,3 @@ async def create(http: Transport, path: str, body: Json, accept: Callable[[Json]
         raise
     revoke.dismiss()
     return created
-
-
-def check_honored(answer: Json) -> None:
-    """Refuses a new sandbox whose create the master has partly ignored."""
-    for warning in () if answer.get("reused") else answer.get("warnings") or ():
-        if "has no effect" in warning:
-            raise InvalidError("invalid_input", for_python(warning), "omit the option, or use a template that does not set it")
-
-
-async def check_security(http: Transport, body: Json, user: str | None, capabilities: Sequence[str]) -> None:
-    """The master prefers a template's user and capabilities to those of a create, without a warning."""
-    planned = (await http.post("/cube/sandbox/preview", body, Repeat.ALWAYS))["cubelet_request"]
-    granted = planned.get("privileges", {}).get("capabilities", ())
-    if (user and planned.get("user") != user) or any(f"CAP_{name.upper().removeprefix('CAP_')}" not in granted for name in capabilities):
-        raise InvalidError("invalid_input", "the template or snapshot sets the user and the capabilities", "omit them, or set them in the build")

@@ -1,6 +1,7 @@
 """Finds the server and the key as the `paddock` command does."""
 
 import codecs
+import ipaddress
 import json
 import os
 import ssl
@@ -62,7 +63,10 @@ def _settings(path: Path) -> dict[str, str]:
     """Returns the content of a login or of a server's file for clients, or nothing if this user has none."""
     try:
         saved = json.loads(read_text(path))
-        return {name: saved.get(name, "").strip() for name in ("api_key", "ca", "ca_file")} | {"address": _canonical(saved["address"].strip())}
+        return {name: saved.get(name, "").strip() for name in ("api_key", "ca", "ca_file")} | {
+            "address": _canonical(saved["address"].strip()),
+            "insecure_http": "true" if saved.get("insecure_http") or path.name == "cli.json" else "",  # A server's own file is for its machine.
+        }
     except OSError:
         return {}
     except (ValueError, AttributeError, KeyError, InvalidError):
@@ -107,6 +111,17 @@ def _checked_proxy(proxy: str) -> str:
     return proxy
 
 
+def _is_plain_remote(address: str) -> bool:
+    """Says whether requests to a URL would leave this machine without TLS."""
+    url = urlsplit(address)
+    host = (url.hostname or "").removesuffix(".")
+    try:
+        is_loopback = ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        is_loopback = f".{host}".endswith(".localhost")
+    return url.scheme == "http" and not is_loopback
+
+
 def find_target(address: str | None, api_key: str | None, ca_file: str | None, proxy: str | None = None) -> Target:
     address = _given(address, "PADDOCK_ADDRESS")
     address = address and _canonical(address)
@@ -120,6 +135,10 @@ def find_target(address: str | None, api_key: str | None, ca_file: str | None, p
         raise invalid("the API key contains a line break or another invalid character", "pass the key alone, on one line")
     proxy = _checked_proxy(_given(proxy, "PADDOCK_CLIENT_PROXY"))
     if address.startswith("http:"):
+        agreed = _given(saved.get("insecure_http"), "PADDOCK_INSECURE_HTTP").lower() in ("1", "true", "yes", "on")
+        if not agreed and (_is_plain_remote(address) or _is_plain_remote(proxy)):
+            message = "the server's address does not use TLS, so others on the network could read the API key"
+            raise invalid(message, "use its https:// address; on a network that you trust, set PADDOCK_INSECURE_HTTP=true")
         return Target(address, key, "", proxy)
     ca_file = _given(ca_file, "PADDOCK_CA_FILE") or saved.get("ca_file", "")
     try:

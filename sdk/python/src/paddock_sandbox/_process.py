@@ -112,8 +112,10 @@ class AsyncProcess:
         if not self._command.done:
             await self._command.signal(signal)
 
-    async def wait(self, *, max_output: int = MAX_OUTPUT, timeout: float | None = None) -> Result:
-        """Waits for the end. The result has the last `max_output` unread bytes of each stream.
+    async def wait(self, *, max_output: int | None = None, timeout: float | None = None) -> Result:
+        """Waits for the end. The result has the unread output.
+
+        A stream of more than 16 MiB raises `CommandError`, unless `max_output` says how many of its last bytes to keep.
 
         After `timeout` seconds it raises `WaitTimeoutError`. The command then keeps running, and you can wait again.
         The output until then is kept for the result, so a later iteration does not yield it.
@@ -128,7 +130,7 @@ class AsyncProcess:
             return await self._wait(max_output)
         raise WaitTimeoutError("deadline_exceeded", f"the command is still running after {timeout:g} seconds", "wait again, or kill it")
 
-    async def _wait(self, max_output: int, on_line: Callable[[Line], object] | None = None) -> Result:
+    async def _wait(self, max_output: int | None, on_line: Callable[[Line], object] | None = None) -> Result:
         for unread in self._take_back_lines():
             self._keep(unread, max_output)
         while output := await self._command.read():
@@ -137,13 +139,13 @@ class AsyncProcess:
                 await call_back(on_line, self._splitter.add(output))
         if on_line:
             await call_back(on_line, self._splitter.flush())
-        return self._result()
+        return self._result(must_be_whole=max_output is None)
 
-    def _keep(self, output: Output, max_output: int) -> None:
-        kept = self._kept[output.stream]
+    def _keep(self, output: Output, max_output: int | None) -> None:
+        kept, limit = self._kept[output.stream], MAX_OUTPUT if max_output is None else max_output
         kept += output.data
-        if len(kept) > max_output:
-            del kept[: len(kept) - max_output]
+        if len(kept) > limit:
+            del kept[: len(kept) - limit]
             self._truncated = True
 
     async def close(self) -> None:
@@ -158,7 +160,7 @@ class AsyncProcess:
     async def _discard(self) -> None:
         await self.close()
 
-    def _result(self) -> Result:
+    def _result(self, must_be_whole: bool = False) -> Result:
         command, status = self._command, self._command.exit or {"signal": "SIGKILL", "signal_number": 9}
         skipped = isinstance(command, Watch) and command.lost > 0
         result = Result(
@@ -179,6 +181,9 @@ class AsyncProcess:
             error = CommandError(
                 "output_lost", f"{command.lost} bytes of output were dropped while the client was disconnected", "write it to a file"
             )
+        elif self._truncated and must_be_whole:
+            remedy = "pass max_output to keep more or only the end, stream the output with `start()`, or write it to a file"
+            error = CommandError("output_lost", f"the command {result._ending()} after more than {MAX_OUTPUT >> 20} MiB of output", remedy)
         else:
             return result
         error.result = result
@@ -204,7 +209,7 @@ async def connected(command: Command, stdin: bool) -> AsyncProcess:
     return process
 
 
-async def communicate(process: AsyncProcess, source: Source | None, max_output: int, on_line: Callable[[Line], object] | None) -> Result:
+async def communicate(process: AsyncProcess, source: Source | None, max_output: int | None, on_line: Callable[[Line], object] | None) -> Result:
     """Sends a command its input while it waits for the end."""
     feeder = None if source is None else background(feed(process, source))
     try:

@@ -5,8 +5,7 @@ from contextlib import suppress
 
 from . import models
 from ._errors import NotFoundError, invalid
-from ._http import Json, Repeat, Transport
-from ._wire import encode
+from ._http import Repeat, Transport
 
 _DEFAULT_TASK = "default"
 _VOLUME_BYTES = 10 << 30
@@ -24,14 +23,8 @@ def mount(record: str | None, replay: str | None, live: Sequence[str] | None) ->
     name, has_version, version = volume.partition("@")
     if not name or (has_task and not task) or (has_version and (record or not version)):
         raise invalid(f"{text!r} does not name a recording", "write record as VOLUME[:TASK], and replay as VOLUME[@VERSION][:TASK]")
-    downloads = models.Downloads(task=task or _DEFAULT_TASK, live=list(live or ()))
+    downloads = models.Downloads(task=task or _DEFAULT_TASK, live=list(live or ()), internet_by_default=True)
     return models.NamedVolumeMount(name=name, path="", read_only=record is None, version=version or None, downloads=downloads)
-
-
-def with_all_domains(network: models.NetworkConfig | None) -> Json:
-    """Returns a policy that allows every domain, unless the caller's says which to allow."""
-    policy: Json = encode(network) or {}
-    return policy if policy.get("allowOut") else {"allowInternetAccess": True} | policy
 
 
 async def provide_volume(http: Transport, name: str) -> int:

@@ -1,11 +1,9 @@
 """A sandbox."""
 
-import asyncio
 import io
 import json
 import math
 import os
-import posixpath
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -18,12 +16,12 @@ from ._blocks import ends_block, watch_block
 from ._build import AsyncBuild
 from ._command import Command, Watch, send_signal
 from ._create import create
-from ._errors import CommandError, ConflictError, InvalidError, NotFoundError, PaddockError, from_detail, invalid, unavailable, wrong_type
+from ._errors import CommandError, InvalidError, NotFoundError, from_detail, invalid, unavailable, wrong_type
 from ._forks import Clones, Snapshot, delete_after_snapshots, snapshot_id, take_snapshot
 from ._forward import AsyncForward, wait_for_port
 from ._http import Interrupted, Json, Repeat, Response, Transport
 from ._output import Line, LineSplitter, Output, Result, tail
-from ._process import MAX_OUTPUT, AsyncProcess, communicate, connected
+from ._process import AsyncProcess, communicate, connected
 from ._shutdown import Owner, main_thread_has_ended
 from ._socket import Socket
 from ._tasks import finish, warn
@@ -33,15 +31,14 @@ _LONGEST_COMMAND = 24 * 3600
 
 
 class AsyncSandbox:
-    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it, unless `keep` is set or `reuse` has found it.
+    """A sandbox, from `Client.create` or `Client.get`. A `with` block deletes only one that was created to be thrown away.
 
     It can be pickled, together with its client's API key. A `with` block on such a copy, or in a forked child, deletes nothing.
     """
 
-    def __init__(self, http: Transport, info: object, keep: bool = False, *, created: bool = False, caution: str = "") -> None:
+    def __init__(self, http: Transport, info: object, keep: bool = False, *, created: bool = False) -> None:
         self._http, self._info, self._keep = http, decode(models.SandboxInfo, info), keep
-        self._created, self._caution = created, caution  # The caution is a warning for a `with` block that may surprise its author.
-        self._directories: dict[str | None, Json] = {}  # This has the home and the working directory of each user.
+        self._created = created
         self._owner = self._new_owner()
 
     def _new_owner(self) -> Owner:
@@ -70,13 +67,6 @@ class AsyncSandbox:
     def _enter(self) -> None:
         is_open = watch_block()
         if not self._keep:
-            try:
-                if self._caution and self._owner.is_here:
-                    warn(f"this `with` block will delete sandbox {self.name or self.id}, {self._caution}")
-            except Warning:
-                if self._created:  # If the warning is an error, the program's exit still deletes a new sandbox, but no other.
-                    self._owner.owe()
-                raise
             self._owner.enter(is_open)
 
     @property
@@ -116,15 +106,15 @@ class AsyncSandbox:
         stdin: Source | None = None,
         timeout: float | None = None,
         check: bool = False,
-        max_output: int = MAX_OUTPUT,
+        max_output: int | None = None,
         on_line: Callable[[Line], object] | None = None,
     ) -> Result:
         """Runs a command to its end. A string goes to /bin/sh, and a list is a program and its arguments.
 
         After `timeout` seconds, by default a day, it is killed with `CommandTimeoutError`. It is also killed if the
-        call is cancelled. With `check`, a nonzero status raises `CommandError`. The result has the last `max_output`
-        bytes of each stream, and `on_line` gets each line of both streams as it arrives. If the connection is lost,
-        the command continues and the call reattaches.
+        call is cancelled. With `check`, a nonzero status raises `CommandError`. So does a stream of more than
+        16 MiB, unless `max_output` says how many of its last bytes to keep. `on_line` gets each line of both streams as it
+        arrives. If the connection is lost, the command continues and the call reattaches.
         """
         stdin = None if stdin is None else _sources.accept(stdin)
         async with await self.start(command, cwd=cwd, user=user, env=env, stdin=stdin is not None, timeout=timeout) as process:
@@ -155,7 +145,6 @@ class AsyncSandbox:
         if timeout is not None and timeout > _LONGEST_COMMAND:
             raise invalid(f"timeout is {timeout!r}, but a command may run for at most a day", "omit it, or use `spawn()`, which has no limit")
         limit = whole("timeout", _LONGEST_COMMAND if timeout is None else timeout, 1000)
-        await self._check_cwd(request)
         return await connected(Command(self._http, request | {"timeout_ms": limit}, stdin, patient), stdin)
 
     async def spawn(self, command: CommandLine, *, cwd: AnyPath | None = None, user: str | int | None = None, env: Environment | None = None) -> int:
@@ -170,7 +159,6 @@ class AsyncSandbox:
             raise unavailable("the response has no process ID")
 
         request = self._command(command, cwd, user, env)
-        await self._check_cwd(request)
         body, headers = json.dumps(request | {"detach": True}).encode(), {"Content-Type": "application/json"}
         return await self._http.request("POST", "/cube/sandbox/exec", receive, content=body, headers=headers, repeat=Repeat.NEVER)
 
@@ -213,22 +201,22 @@ class AsyncSandbox:
                     raise InvalidError("object_too_large", f"{text(path)} has more than {limit} bytes", "raise max_size, or download the file")
             return content.getvalue()
 
-        return await self._http.request("GET", _transfer.FILES, receive, query=await self._locate(path, user), host_outage=True)
+        return await self._http.request("GET", _transfer.FILES, receive, query=self._file(path, user), host_outage=True)
 
     async def write(self, path: AnyPath, data: Source, *, user: str | int | None = None, mode: int | None = None) -> None:
         """Writes a file, and creates its parent directories. Text is written as UTF-8. `mode` is for a new file."""
         content = _sources.content(_sources.accept(data))
-        await _transfer.put(self._http, await self._locate(path, user) | {"mode": None if mode is None else f"{mode:o}"}, content)
+        await _transfer.put(self._http, self._file(path, user) | {"mode": None if mode is None else f"{mode:o}"}, content)
 
     async def listdir(self, path: AnyPath, *, user: str | int | None = None) -> list[models.DirectoryEntry]:
         """Returns a directory's entries, ordered by name."""
-        entries = await self._http.pages("/cube/sandbox/directory", host_outage=True, **await self._locate(path, user))
+        entries = await self._http.pages("/cube/sandbox/directory", host_outage=True, **self._file(path, user))
         return [decode(models.DirectoryEntry, entry) for entry in entries]
 
     async def exists(self, path: AnyPath, *, user: str | int | None = None) -> bool:
         """Reports whether a file or a directory exists. Like `os.path.exists`, it follows symbolic links."""
         try:
-            await self._http.get(f"{_transfer.FILES}/info", host_outage=True, **await self._locate(path, user))
+            await self._http.get(f"{_transfer.FILES}/info", host_outage=True, **self._file(path, user))
         except NotFoundError as error:
             if error.code != "file_not_found":
                 raise
@@ -237,11 +225,11 @@ class AsyncSandbox:
 
     async def mkdir(self, path: AnyPath, *, user: str | int | None = None) -> None:
         """Creates a directory and its parents, unless it exists."""
-        await self._http.request("PUT", "/cube/sandbox/directory", Response.json, query=await self._locate(path, user), repeat=Repeat.ORDERED)
+        await self._http.request("PUT", "/cube/sandbox/directory", Response.json, query=self._file(path, user), repeat=Repeat.ORDERED)
 
     async def remove(self, path: AnyPath, *, recursive: bool = False, user: str | int | None = None) -> None:
         """Removes a file, a link or an empty directory. With `recursive`, it also removes a directory with all of its content."""
-        query = await self._locate(path, user) | {"recursive": recursive or None}
+        query = self._file(path, user) | {"recursive": recursive or None}
         await self._http.request("DELETE", _transfer.FILES, Response.json, query=query, repeat=Repeat.NEVER)
 
     async def upload(self, source: AnyPath, target: AnyPath, *, user: str | int | None = None, exclude: Sequence[str] = ()) -> None:
@@ -249,7 +237,7 @@ class AsyncSandbox:
 
         `exclude` has patterns as in .dockerignore, such as ".git" or "**/*.pyc".
         """
-        await _transfer.upload(self._http, await self._locate(target, user), os.fsdecode(source), texts(exclude))
+        await _transfer.upload(self._http, self._file(target, user), os.fsdecode(source), texts(exclude))
 
     async def download(
         self,
@@ -259,39 +247,40 @@ class AsyncSandbox:
         user: str | int | None = None,
         max_size: int | str | None = None,
         max_entries: int | None = None,
-        outside_links: bool = True,
+        outside_links: bool = False,
     ) -> None:
         """Copies a file, or the content of a directory, out of the sandbox. Links stay links.
 
-        Beyond `max_size` bytes or `max_entries` entries, it fails with "object_too_large". It warns about a link that
-        points outside the download, or leaves it out with `outside_links=False`.
+        Beyond `max_size` bytes or `max_entries` entries, it fails with "object_too_large". It leaves out the links that
+        may lead outside the download, and names them in a warning, unless `outside_links` is true.
         """
         limit = size_bytes(max_size) if isinstance(max_size, str) else max_size
-        await _transfer.download(self._http, await self._locate(source, user), os.fsdecode(target), limit, max_entries, outside_links)
+        left_out = await _transfer.download(self._http, self._file(source, user), os.fsdecode(target), limit, max_entries, outside_links)
+        if links := _transfer.some([f"{name} -> {to}" for name, to in left_out.items()], 100):
+            warn(f"the download left out symbolic links that may lead outside {os.fsdecode(target)}: {links}; outside_links=True keeps them")
 
     async def wait_for_port(self, port: int, *, timeout: float = 60) -> None:
         """Waits until a server in the sandbox accepts connections. After `timeout` seconds it raises `WaitTimeoutError`."""
         if timeout != math.inf:
             whole("timeout", timeout)
 
-        async def check() -> None:
-            self._check_port(port, await self.refresh())
-
-        await wait_for_port(self._http, self.id, port, timeout, check)
+        await wait_for_port(self._http, self.id, port, timeout, self._check_alive)
 
     async def url(self, port: int | str) -> str:
-        """Returns the URL of a port at the cluster's proxy."""
-        self._check_port(port, await self.refresh())
+        """Exposes a port to anyone who reaches the cluster's proxy and has the URL, and returns that URL."""
+        await self._check_alive()
         proxy = urlsplit((await self._http.get("/cube/endpoints"))["endpoints"].get("proxy_url", ""))
         if not proxy.netloc:
             raise InvalidError(
                 "unsupported", "the master does not know the proxy's address", "use forward, or ask the operator to set console.port_url"
             )
+        if self._info.exposed_ports and int(port) not in self._info.exposed_ports:
+            await self._change("update", {"add_exposed_port": int(port)})
         return f"{proxy.scheme}://{port}-{self.id}.{proxy.netloc}/"
 
     async def forward(self, port: int | str, *, local_port: int = 0) -> AsyncForward:
         """Makes a TCP port available on 127.0.0.1, through the master. By default the local port is a free one."""
-        self._check_port(port, await self.refresh())
+        await self._check_alive()
         forward = AsyncForward(self._http, self.id, int(port))
         await forward._listen(local_port)
         return forward
@@ -361,39 +350,6 @@ class AsyncSandbox:
     def _file(self, path: AnyPath, user: str | int | None) -> Json:
         return {"sandbox_id": self.id, "path": text(path), "user": None if user is None else str(user)}
 
-    async def _locate(self, path: AnyPath, user: str | int | None) -> Json:
-        """Returns the query for a file."""
-        query = self._file(path, user)
-        await self._warn_if_relative(query["path"], query["user"])
-        return query
-
-    async def _check_cwd(self, request: Json) -> None:
-        if _is_relative(request.get("cwd", "")):
-            with suppress(TimeoutError, PaddockError):  # The warning must not use up the command's timeout.
-                await asyncio.wait_for(self._warn_if_relative(request["cwd"], request.get("user")), 2)
-
-    async def _warn_if_relative(self, path: str, user: str | None) -> None:
-        """A relative path starts at the user's home directory, which is a trap if commands start elsewhere."""
-        if not _is_relative(path):
-            return
-        if user not in self._directories:
-            try:
-                self._directories[user] = await self._http.get("/cube/sandbox/paths", host_outage=True, sandbox_id=self.id, user=user)
-            except PaddockError as error:
-                if error.retryable:
-                    raise
-                return  # The call itself will report the error.
-        home, working = (self._directories[user].get(name, "") for name in ("home", "working_dir"))
-        if home != working:
-            full, other = (posixpath.normpath(posixpath.join(start, path)) for start in (home, working))
-            warn(f"the relative path {path!r} means {full}, but commands start in {working}; pass an absolute path, such as {other!r}")
-
-    def _check_port(self, port: int | str, info: models.SandboxInfo) -> None:
-        if info.status in ("TERMINATING", "TERMINATED"):
+    async def _check_alive(self) -> None:
+        if (await self.refresh()).status in ("TERMINATING", "TERMINATED"):
             raise NotFoundError("sandbox_gone", f"sandbox {self.id} has terminated", "create another")
-        if info.exposed_ports and int(port) not in info.exposed_ports:
-            raise ConflictError("port_not_open", f"sandbox {self.id} does not expose port {port}", "add it with update(ports=...)")
-
-
-def _is_relative(path: str) -> bool:
-    return path not in ("", "~") and not path.startswith(("/", "~/"))

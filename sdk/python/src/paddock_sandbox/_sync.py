@@ -14,7 +14,7 @@ from ._forks import Clones, Snapshot
 from ._forward import AsyncForward
 from ._output import Line, Output, Result
 from ._portal import call, drain, iterate, wrap
-from ._process import MAX_OUTPUT, AsyncProcess
+from ._process import AsyncProcess
 from ._runs import AsyncRun
 from ._sandbox import AsyncSandbox
 
@@ -90,17 +90,18 @@ class Client:
         """Creates a sandbox from a template, an image or a snapshot. If the call is cancelled or fails, none remains.
 
         `wait` is how long to queue for room, and for an image's first build. `reuse` returns the sandbox that has `name`,
-        if there is one. `timeout` ends the sandbox after that long without use, and `idle_pause` pauses it until its
-        next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
+        if there is one and it has the policy, privileges and volumes that you state. `timeout` ends the sandbox after that
+        long without use, and `idle_pause` pauses it until its next use.
+        `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
         `gpu` is a number of whole NVIDIA cards, and `gpu_types` lists the acceptable models, such as "H100".
         An option that the template overrides is an error.
 
         `record="VOLUME[:TASK]"` stores the sandbox's downloads in a volume, which is created if it is missing, and
-        `replay="VOLUME[@VERSION][:TASK]"` answers them from it. Both allow all domains unless `network` says which.
+        `replay="VOLUME[@VERSION][:TASK]"` answers them from it. Both allow all domains unless `network` or the template says which.
         The domains in `live` are reached as usual, and never stored.
 
-        With `keep=True`, a `with` block leaves the sandbox running, and with `keep=False` it deletes even one that `reuse` has found.
+        A `with` block deletes the sandbox, unless you pass `reuse=True` or `keep=True`. With `keep=False`, it always does.
         """
         return wrap(
             Sandbox,
@@ -143,8 +144,8 @@ class Client:
             ),
         )
 
-    def get(self, sandbox: str, *, keep: bool | None = None) -> Sandbox:
-        """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID. A `with` block deletes it, unless `keep` is true."""
+    def get(self, sandbox: str, *, keep: bool = True) -> Sandbox:
+        """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID. A `with` block deletes it only with `keep=False`."""
         return wrap(Sandbox, call(self._inner.get(sandbox, keep=keep)))
 
     def sandboxes(self, *, labels: Mapping[str, object] | None = None, states: Sequence[str] | None = None) -> list[Sandbox]:
@@ -340,7 +341,7 @@ class Client:
 
 
 class Sandbox:
-    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it, unless `keep` is set or `reuse` has found it.
+    """A sandbox, from `Client.create` or `Client.get`. A `with` block deletes only one that was created to be thrown away.
 
     It can be pickled, together with its client's API key. A `with` block on such a copy, or in a forked child, deletes nothing.
     """
@@ -391,15 +392,15 @@ class Sandbox:
         stdin: Source | None = None,
         timeout: float | None = None,
         check: bool = False,
-        max_output: int = MAX_OUTPUT,
+        max_output: int | None = None,
         on_line: Callable[[Line], object] | None = None,
     ) -> Result:
         """Runs a command to its end. A string goes to /bin/sh, and a list is a program and its arguments.
 
         After `timeout` seconds, by default a day, it is killed with `CommandTimeoutError`. It is also killed if the
-        call is cancelled. With `check`, a nonzero status raises `CommandError`. The result has the last `max_output`
-        bytes of each stream, and `on_line` gets each line of both streams as it arrives. If the connection is lost,
-        the command continues and the call reattaches.
+        call is cancelled. With `check`, a nonzero status raises `CommandError`. So does a stream of more than
+        16 MiB, unless `max_output` says how many of its last bytes to keep. `on_line` gets each line of both streams as it
+        arrives. If the connection is lost, the command continues and the call reattaches.
         """
         return call(
             self._inner.run(command, cwd=cwd, user=user, env=env, stdin=stdin, timeout=timeout, check=check, max_output=max_output, on_line=on_line)
@@ -477,12 +478,12 @@ class Sandbox:
         user: str | int | None = None,
         max_size: int | str | None = None,
         max_entries: int | None = None,
-        outside_links: bool = True,
+        outside_links: bool = False,
     ) -> None:
         """Copies a file, or the content of a directory, out of the sandbox. Links stay links.
 
-        Beyond `max_size` bytes or `max_entries` entries, it fails with "object_too_large". It warns about a link that
-        points outside the download, or leaves it out with `outside_links=False`.
+        Beyond `max_size` bytes or `max_entries` entries, it fails with "object_too_large". It leaves out the links that
+        may lead outside the download, and names them in a warning, unless `outside_links` is true.
         """
         call(self._inner.download(source, target, user=user, max_size=max_size, max_entries=max_entries, outside_links=outside_links))
 
@@ -491,7 +492,7 @@ class Sandbox:
         call(self._inner.wait_for_port(port, timeout=timeout))
 
     def url(self, port: int | str) -> str:
-        """Returns the URL of a port at the cluster's proxy."""
+        """Exposes a port to anyone who reaches the cluster's proxy and has the URL, and returns that URL."""
         return call(self._inner.url(port))
 
     def forward(self, port: int | str, *, local_port: int = 0) -> Forward:
@@ -581,8 +582,10 @@ class Process:
         """Sends a Linux signal to the command and its children, unless it has ended."""
         call(self._inner.kill(signal))
 
-    def wait(self, *, max_output: int = MAX_OUTPUT, timeout: float | None = None) -> Result:
-        """Waits for the end. The result has the last `max_output` unread bytes of each stream.
+    def wait(self, *, max_output: int | None = None, timeout: float | None = None) -> Result:
+        """Waits for the end. The result has the unread output.
+
+        A stream of more than 16 MiB raises `CommandError`, unless `max_output` says how many of its last bytes to keep.
 
         After `timeout` seconds it raises `WaitTimeoutError`. The command then keeps running, and you can wait again.
         The output until then is kept for the result, so a later iteration does not yield it.

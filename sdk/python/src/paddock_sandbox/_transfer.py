@@ -59,9 +59,8 @@ def _check_names(query: Json) -> None:
             raise invalid(f"the {key} {query[key]!r} is not valid UTF-8", "use another name, or copy the directory that holds the file")
 
 
-def _some(names: Sequence[str]) -> str:
+def some(names: Sequence[str], shown: int = 3) -> str:
     """Lists the first few names."""
-    shown = 3
     return ", ".join(name[:400] for name in names[:shown]) + (f", and {len(names) - shown} more" if len(names) > shown else "")
 
 
@@ -82,7 +81,7 @@ async def upload(http: Transport, query: Json, source: str, exclude: Sequence[st
         root, skipped = Path(source), set[str]()
         await put(http, query | {"archive": "true"}, from_thread(lambda: _archive.pack_copy(root, _ignore.select(root, rules), skipped)))
         if skipped:
-            warn(f"the upload of {source} skipped sockets, pipes or devices: {_some(sorted(skipped))}")
+            warn(f"the upload of {source} skipped sockets, pipes or devices: {some(sorted(skipped))}")
         return
     with file:
         name = os.path.basename(source)
@@ -119,8 +118,9 @@ async def save(response: Response, target: Path, verify: Callable[[Path], None] 
 
 
 async def download(
-    http: Transport, query: Json, target: str, max_size: int | None = None, max_entries: int | None = None, outside_links: bool = True
-) -> None:
+    http: Transport, query: Json, target: str, max_size: int | None = None, max_entries: int | None = None, outside_links: bool = False
+) -> dict[str, str]:
+    """Returns the links that it has left out, with their targets."""
     for name, limit in ("max_size", max_size), ("max_entries", max_entries):
         if limit is not None and limit < 0:
             raise invalid(f"{name} is {limit}", "pass a number that is not negative, or None for no limit")
@@ -139,15 +139,9 @@ async def download(
         await receive(response, lambda feed: tree.store(feed, Budget(source, max_size, max_entries)))
 
     try:
-        return await http.request("GET", FILES, save_file, query=query, host_outage=True)
+        await http.request("GET", FILES, save_file, query=query, host_outage=True)
     except PaddockError as error:
         if error.code != "file_is_directory":
             raise
-    try:
         await http.request("GET", FILES, save_tree, query=query | {"archive": "true"}, host_outage=True)
-    finally:
-        if links := [f"{name} -> {to}" for name, to in tree.left_outside.items()]:
-            warn(
-                f"the download left symbolic links that point outside {target}: {_some(links)}. "
-                "A program that opens one reaches your own files. Pass outside_links=False to leave them out."
-            )
+    return tree.left_out

@@ -104,8 +104,8 @@ class TreeTarget:
     """The local directory of a download. A failure removes it if the download has created it."""
 
     path: str
-    outside_links: bool = True
-    left_outside: dict[str, str] = field(default_factory=dict)  # the links that were created and lead outside, with their targets
+    outside_links: bool = False
+    left_out: dict[str, str] = field(default_factory=dict)  # the links that may lead outside, with their targets
 
     def store(self, feed: Feed, budget: Budget) -> Steps[None]:
         check_target(self.path)
@@ -120,7 +120,7 @@ class TreeTarget:
         except FAILURES:
             if created:
                 shutil.rmtree(self.path, ignore_errors=True)
-                self.left_outside.clear()
+                self.left_out.clear()
             raise
 
 
@@ -259,6 +259,7 @@ class _Unpacker:
             entry, walk = self._links[name], LinkWalk(self._target.path, self._planned, name)
             is_unsafe = walk.outside or walk.unstable
             if is_unsafe and not self._target.outside_links:
+                self._target.left_out["/".join(name)] = entry.link
                 continue
             with self._naming(name):
                 if entry in first_names:
@@ -271,8 +272,6 @@ class _Unpacker:
                         parent.touch(part, entry.time * 10**9)
                 if is_unsafe:
                     self._open(name[:-1]).touch(name[-1], marked_time(entry.time))
-            if walk.outside:
-                self._target.left_outside["/".join(name)] = entry.link
 
     def _finish(self) -> None:
         self._links.clear()

@@ -24,13 +24,13 @@ from pydantic import Field, field_validator
 
 from . import models
 from ._client import AsyncClient
-from ._errors import BuildError, InvalidError, PaddockError, unavailable
+from ._errors import BuildError, CommandError, InvalidError, PaddockError, unavailable
 from ._evals import access, compose, downloads, gpus, ports, single
 from ._evals.container import Container, Exec, NotStartedError
 from ._evals.frozen import Frozen
 from ._evals.lease import Lease, Size, connect, policy
 from ._evals.outages import WatchedTransport, gpu_report
-from ._evals.progress import Progress, warn
+from ._evals.progress import Progress
 from ._evals.project import Project
 from ._evals.record import Record, blocked_connections, describe
 from ._evals.record import RuntimeRequestError as RuntimeRequestError
@@ -232,7 +232,7 @@ class PaddockEnvironment(BaseEnvironment):
 
     def _check_task(self) -> None:
         """Refuses a task that asks for variables or files of this machine that it may not have."""
-        warn(access.check_task(self.environment_dir.parent, [{"env": self.task_env_config.env}, self._task_settings]))
+        access.check_task(self.environment_dir.parent, [{"env": self.task_env_config.env}, self._task_settings])
 
     @cached_property
     def _task_settings(self) -> dict[str, Any]:
@@ -404,6 +404,8 @@ class PaddockEnvironment(BaseEnvironment):
                 return ExecResult(stderr=str(error), return_code=1)
             if self._allowed_names and self._allowed_ports is None:
                 ports.check((await blocked_connections(container.box))[0], self._allowed_names)
+            if result.truncated:
+                raise CommandError("output_lost", f"a command has written more than {_MAX_OUTPUT >> 20} MiB to one stream", "redirect it to a file")
         return ExecResult(stdout=result.stdout or None, stderr=result.stderr or None, return_code=result.exit_code)
 
     @property

@@ -147,6 +147,8 @@ class Downloads:
     """Names the sandbox's part of the recording, which is all that it can get. It has the form of a volume's name. """
     live: list[str] | None = None
     """Lists the domains that are reached as usual and never stored, such as a model's. A domain with an injection rule is always live. """
+    internet_by_default: bool | None = None
+    """Allows all domains, unless the request or the template sets internet access or has an allow list. """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -471,7 +473,8 @@ class NamedVolumeMount:
 
 @dataclass(frozen=True, kw_only=True)
 class NetworkConfig:
-    """A sandbox's network policy. Outbound traffic is denied unless the policy allows it. `allowOut` takes precedence over `denyOut`."""
+    """A sandbox's network policy. Outbound traffic is denied unless the policy allows it. Of two entries that match, the more specific
+    one wins: a name is more specific than a network, and a denial wins a tie."""
 
     allow_internet_access: bool | None = field(default=None, metadata={"json": "allowInternetAccess"})
     """Allows all public addresses. The default is false. """
@@ -479,7 +482,7 @@ class NetworkConfig:
     """Lists domains (including wildcards such as *.example.com), NAME:PORT for one TCP port, IPv4 addresses and CIDR blocks. Private
     addresses must be listed explicitly. """
     deny_out: list[str] | None = field(default=None, metadata={"json": "denyOut"})
-    """Destinations to deny, in the form of `allowOut`, which takes precedence. """
+    """Destinations to deny, in the form of `allowOut` but without ports. """
     inject: list[InjectRule] | None = None
     """Sets headers on HTTPS requests. Templates and builds cannot have such rules. """
     rules: list[Any] | None = None
@@ -771,7 +774,7 @@ class SandboxInfo:
     created_at: str = ""
     """When it was created. """
     end_at: str = ""
-    """When the idle timeout expires, unless there is activity. """
+    """When the idle timeout expires, or the retention after it, unless there is activity. """
     generation: int = 0
     """Increases with each pause, resume and rollback. """
     timeout: int = 0
@@ -791,7 +794,7 @@ class SandboxInfo:
     cube_network_config: NetworkConfig | None = None
     """Its network policy. """
     exposed_ports: list[int] = field(default_factory=list)
-    """The ports that the proxy may reach. """
+    """The ports that the proxy may reach; only the guest's, 49983, if it exposes none, and empty if it exposes all. """
     unreachable: bool = False
     """Set while its host sends no heartbeats. `status` is then the last known state: the sandbox may still run, and continues if the
     host returns. """

@@ -44,8 +44,8 @@ master:
     type: LoadBalancer
     loadBalancerSourceRanges: [10.0.0.0/16]
   extraEnv:
-    - name: PADDOCK_PAUSE_ATTEMPTS
-      value: "3"
+    - name: PADDOCK_SWEEP_INTERVAL
+      value: 3s
 templatecenter:
   replicas: 2
   disruptionBudget:

@@ -33,7 +33,7 @@ const internetChoices = [
   ['block', 'Blocked'],
 ] as const;
 
-/** A warning, such as that the template's size replaced the requested one, stays until the user dismisses it. */
+/** A warning stays until the user dismisses it. */
 function showWarnings<Body extends { warnings?: string[] }>(response: Body): Body {
   if (response.warnings?.length) toastError({ code: '', message: 'Created with a warning', cause: response.warnings.join('; ') });
   return response;

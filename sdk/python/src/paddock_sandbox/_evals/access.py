@@ -19,11 +19,9 @@ def is_private(name: str) -> bool:
     return name.upper().startswith("PADDOCK_") or name.upper() == "DOCKER_AUTH_CONFIG" or (len(key) > 15 and key in os.environ.get(name, ""))
 
 
-def listed_variables() -> set[str] | None:
-    """Returns the shell variables that the user allows, or None if the user has given no list."""
-    if VARIABLES not in os.environ:
-        return None
-    names = set(os.environ[VARIABLES].replace(",", " ").split())
+def listed_variables() -> set[str]:
+    """Returns the shell variables that the user allows."""
+    names = set(os.environ.get(VARIABLES, "").replace(",", " ").split())
     for name in sorted(names):
         if not name.isidentifier():  # The message omits the entry, which could be NAME=secret.
             raise invalid(f"{VARIABLES} has an entry that is not the name of a variable", "separate names with commas, as in HF_TOKEN,TZ")
@@ -42,21 +40,13 @@ def refuse_variables(names: Iterable[str]) -> None:
         raise invalid(message, f"if you trust the task with their values, add them to {VARIABLES}; otherwise unset them")
 
 
-def unlisted_warning(names: Iterable[str]) -> list[str]:
-    """Returns the warning, if any, about variables that a task gets although the user has given no list."""
-    text = ", ".join(sorted(names))
-    return [f"The task gets these variables of your shell: {text}. Set {VARIABLES} to the names that tasks may have."] if text else []
-
-
-def check_task(directory: Path, settings: object) -> list[str]:
-    """Checks a Harbor task, and returns warnings. Harbor itself follows the task's links, and inserts the variables that its settings name."""
+def check_task(directory: Path, settings: object) -> None:
+    """Checks a Harbor task. Harbor itself follows the task's links, and inserts the variables that its settings name."""
     for pattern in "*", "*/Dockerfile", "*/docker-compose.yaml", "steps/*", "steps/*/*":
         for path in directory.glob(pattern):
             check_link(path)
     check_inside("the build", directory / "environment", directory)
-    wanted, listed = {name for name in _templates(settings) if name in os.environ}, listed_variables()
-    refuse_variables(filter(is_private, wanted) if listed is None else wanted - listed)
-    return unlisted_warning(wanted) if listed is None else []
+    refuse_variables({name for name in _templates(settings) if name in os.environ} - listed_variables())
 
 
 def _templates(value: object, expands: bool = False) -> Iterator[str]:

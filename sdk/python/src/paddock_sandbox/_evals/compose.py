@@ -75,7 +75,8 @@ class Compose:
         files = [f"--file={file}" for file in self._files]
         command = [DOCKER, "compose", "--project-name=task", f"--project-directory={self._directory}", "--ansi=never", *files, *arguments]
         env = {name: value for name, value in self._project.environment.items() if not _FOR_THE_CLIENT.fullmatch(name)}
-        return await self.box.run(command, user=user, cwd=self._directory, env=env, timeout=timeout, on_line=on_line)
+        tail = None if arguments[0] in ("config", "ps") else 1 << 20  # Only the end of a log matters.
+        return await self.box.run(command, user=user, cwd=self._directory, env=env, timeout=timeout, on_line=on_line, max_output=tail)
 
     async def load(self, to_build: bool = False) -> None:
         """Copies the project, and refuses what its services would silently lack.
@@ -307,4 +308,4 @@ async def _wait_for_builder(client: AsyncClient, name: str) -> None:
     with suppress(NotFoundError):
         while True:
             await asyncio.sleep(2)
-            await client.get(name, keep=True)
+            await client.get(name)

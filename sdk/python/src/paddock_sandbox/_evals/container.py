@@ -13,6 +13,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Literal
 
+from .. import _transfer
 from .._errors import CapacityError, CommandError, PaddockError
 from .._http import Json
 from .._output import Result
@@ -125,7 +126,7 @@ class Container(ABC):
 
     async def _get(self, source: str, target: Path, room: Room) -> None:
         """Copies out of the sandbox itself, without the links that lead out of the copy. A single file also keeps its time."""
-        await self.box.download(source, target, user="root", max_size=room.size, max_entries=room.entries, outside_links=False)
+        await _transfer.download(self.box._http, self.box._file(source, "root"), str(target), room.size, room.entries)
         if target.is_file():  # noqa: ASYNC240
             with suppress(ValueError, OverflowError):  # The time is missing or out of range.
                 entry = (await self.box._http.get("/cube/sandbox/files/info", host_outage=True, **self.box._file(source, "root")))["entry"]

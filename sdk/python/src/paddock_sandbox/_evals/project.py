@@ -31,10 +31,8 @@ class Project:
 
     @cached_property
     def _shell(self) -> dict[str, str]:
-        """The variables of this process that the task may have: those that the user lists, or else those that `files` name."""
+        """The variables of this process that the task may have."""
         names = access.listed_variables()
-        if names is None:
-            names = {name for name, _ in syntax.uses(self.documents) if not access.is_private(name)}
         return {name: os.environ[name] for name in sorted({*names, _PROFILES}) if name in os.environ and name not in self.variables}
 
     @cached_property
@@ -65,11 +63,9 @@ class Project:
 
     def warnings(self) -> list[str]:
         """Returns what the trial's log should say about the shell's variables."""
-        passed = set(self.environment) - set(self.variables) - {_PROFILES}
-        lines = access.unlisted_warning(passed) if access.listed_variables() is None else []
         if withheld := sorted({name for name, _ in self.sources.uses if name in os.environ and name not in self.environment}):
-            lines.append(f"The task gets its own defaults instead of your shell's {', '.join(withheld)}, which {access.VARIABLES} does not list.")
-        return lines
+            return [f"The task gets its own defaults instead of your shell's {', '.join(withheld)}, which {access.VARIABLES} does not list."]
+        return []
 
     @cached_property
     def outside(self) -> dict[Path, Tree]:

@@ -14,7 +14,7 @@ from pathlib import Path
 from .._errors import InvalidError, NotFoundError, PaddockError
 from .._http import Json
 from .._tasks import in_thread, warn
-from .git import Git, RepositoryError, as_unicode, list_paths
+from .git import Git, RepositoryError, as_unicode, list_paths, unusable
 from .packs import Pack, upload_objects
 from .refs import HEADS, choose_refs, repository_keys
 from .tree import LFSFile, Submodule, scan_tree
@@ -25,13 +25,20 @@ _MAX_MANIFEST = 8 << 20
 _MAX_SUBMODULES, _MAX_NESTING = 500, 8
 
 
-async def export(uploads: Uploads, git: Git, branch: str, commit: str) -> str:
-    """Uploads what the server lacks, and returns the URL that a run can start from. `branch` is empty for a tag."""
+async def export(uploads: Uploads, git: Git, branch: str, commit: str, visible: bool) -> str:
+    """Uploads what the server lacks, and returns the URL that a run can start from. `branch` is empty for a tag.
+
+    With `visible`, the user expects the files of the working tree, so it is an error to leave out any that this clone has.
+    """
     top = await git.ask("rev-parse", "--show-toplevel") or git.directory  # A bare repository has no work tree.
     git = git.at(top, GIT_NO_REPLACE_OBJECTS="1", GIT_GRAFT_FILE="/nonexistent")
     keys = await repository_keys(git, commit)
     parts = _Parts(uploads, await _earlier_packs(uploads, keys))
     await parts.add_repository(git, "", branch, commit, 0)
+    for omission in parts.omissions:
+        if visible:
+            raise unusable(omission, 'pass ref="HEAD" to go on without them')
+        warn(omission)
     manifest = _encode(_without_empty({"keys": keys, "repositories": parts.repositories, "lfs": sorted(parts.lfs)}))
     if len(manifest) > _MAX_MANIFEST:
         remedy = "pass the https:// URL of the repository as `repository`"
@@ -65,12 +72,13 @@ async def _earlier_packs(uploads: Uploads, keys: list[str]) -> dict[str, list[li
 
 
 class _Parts:
-    """Uploads the parts of a manifest, and warns of each that it must leave out."""
+    """Uploads the parts of a manifest, and notes each that it must leave out."""
 
     def __init__(self, uploads: Uploads, earlier: dict[str, list[list[Pack]]]) -> None:
         self._uploads, self._earlier = uploads, earlier
         self.repositories: list[Json] = []
         self.lfs: set[str] = set()  # the OIDs that the server has
+        self.omissions: list[str] = []  # what this clone has and the upload lacks
 
     async def add_repository(self, git: Git, path: str, branch: str, commit: str, depth: int) -> None:
         """Adds the repository that is at `path` in the checkout, and its submodules."""
@@ -99,11 +107,12 @@ class _Parts:
                 warn(f"submodule {where} is not included: {reason}")
 
     async def _add_submodule(self, parent: Git, submodule: Submodule, path: str, depth: int) -> str:
-        """Returns the reason if it must leave out a submodule that the checkout should have."""
+        """Returns the reason if this clone lacks a submodule that the checkout should have."""
         if not submodule.name:
             return ".gitmodules has no valid entry for it"
         if as_unicode(path).encode() != os.fsencode(path):
-            return "its path is not UTF-8"
+            self.omissions.append(f"submodule {path} is not included: its path is not UTF-8")
+            return ""
         git = parent.at(os.path.join(parent.directory, submodule.path), GIT_DIR=".git", GIT_WORK_TREE=".")
         if not await git.commit(submodule.commit):  # The submodule may be cloned without being checked out here.
             git = git.at(os.path.join(await parent.shared_directory(), "modules", submodule.name), GIT_DIR=".")
@@ -112,13 +121,14 @@ class _Parts:
                     "" if submodule.skipped else f"this clone lacks its commit {submodule.commit[:12]}; run `git submodule update --init --recursive`"
                 )
         if depth > _MAX_NESTING or len(self.repositories) > _MAX_SUBMODULES:
-            return f"the limit is {_MAX_SUBMODULES} submodules, {_MAX_NESTING} deep"
+            self.omissions.append(f"submodule {path} is not included: the limit is {_MAX_SUBMODULES} submodules, {_MAX_NESTING} deep")
+            return ""
         repositories, lfs = list(self.repositories), set(self.lfs)
         try:
             await self.add_repository(git, path, "", submodule.commit, depth)
         except RepositoryError as error:
             self.repositories, self.lfs = repositories, lfs
-            return str(error)
+            self.omissions.append(f"submodule {path} is not included: {error}")
         return ""
 
     async def _add_lfs(self, git: Git, path: str, files: list[LFSFile]) -> None:
@@ -145,7 +155,7 @@ class _Parts:
             except PaddockError as error:
                 if error.code != "object_too_large":
                     raise
-                warn(f"the LFS file {posixpath.join(path, file.path)} exceeds the server's objects.max_upload_mib")
+                self.omissions.append(f"the LFS file {posixpath.join(path, file.path)} exceeds the server's objects.max_upload_mib")
 
     async def _upload_lfs(self, place: str, file: LFSFile) -> bool:
         """Uploads the file at `place` if it has the content that the pointer names."""

@@ -27,7 +27,7 @@ class _Source:
     ref: str
     commit: str
     is_tag: bool = False
-    checked_out: bool = False
+    visible: bool = False  # the user expects the files of the working tree
 
 
 async def resolve(http: Transport, tenant_path: str, body: Json) -> Json:
@@ -38,13 +38,14 @@ async def resolve(http: Transport, tenant_path: str, body: Json) -> Json:
     try:
         git = await _open(repository)
         source = await _find(git, body.get("ref"))
-        if source.checked_out:
-            await _warn_of_changes(git)
+        if source.visible:
+            await _check_committed(git)
         publish = encode(body.get("publish"))
         if publish is not None and not publish.get("disabled"):
             url, ref = await _upstream(git, source)
         else:
-            url, ref = await export(Uploads(http, tenant_path), git, "" if source.is_tag else source.ref, source.commit), source.ref
+            url = await export(Uploads(http, tenant_path), git, "" if source.is_tag else source.ref, source.commit, source.visible)
+            ref = source.ref
         found = {"repository": url, "ref": ref, "repositoryName": await _name(git)}
         found |= {"gitName": await git.config("user.name"), "gitEmail": await git.config("user.email")}
     except OSError as error:
@@ -74,11 +75,11 @@ async def _find(git: Git, ref: str | None) -> _Source:
         raise TypeError(f"ref must be a str or None, not {type(ref).__name__}")
     current = (await git.ask("symbolic-ref", "--quiet", "HEAD")).removeprefix(HEADS)
     if not ref or ref == "HEAD":
-        source = _Source(current or "detached", await git.commit("HEAD"), checked_out=True)
+        source = _Source(current or "detached", await git.commit("HEAD"), visible=not ref)
     else:
         await _check_name(git, ref)
         for prefix in HEADS, ORIGIN, TAGS:
-            source = _Source(ref, await git.commit(prefix + ref), is_tag=prefix == TAGS, checked_out=ref == current)
+            source = _Source(ref, await git.commit(prefix + ref), is_tag=prefix == TAGS, visible=ref == current)
             if source.commit:
                 break
     if not source.commit:
@@ -104,23 +105,29 @@ async def _check_name(git: Git, ref: str) -> None:
         raise unusable(f"{ref[:200]!r} is not a valid name of a branch or tag", "pass a name that `git branch` or `git tag` lists as `ref`")
 
 
-async def _warn_of_changes(git: Git) -> None:
-    def summarize(output: IO[bytes]) -> str:
-        first, count = list[str](), 0
-        for count, entry in enumerate(records(output, b"\0"), 1):
-            if count <= 5:
-                first.append(entry[len("XY ") :])
-        return list_paths(first, count)
+async def _check_committed(git: Git) -> None:
+    """Rejects a working tree whose tracked files differ from its commit."""
+
+    def summarize(output: IO[bytes]) -> list[str]:
+        first, counts = (list[str](), list[str]()), [0, 0]
+        for entry in records(output, b"\0"):
+            is_untracked = entry.startswith("?? ")
+            counts[is_untracked] += 1
+            if counts[is_untracked] <= 5:
+                first[is_untracked].append(entry[len("XY ") :])
+        return [list_paths(names, count) for names, count in zip(first, counts, strict=True)]
 
     if await git.ask("rev-parse", "--is-inside-work-tree") != "true":
         return
+    remedy, options = 'pass ref="HEAD" to go on without them', ("--no-optional-locks", "--no-replace-objects")
     try:
-        changes = await git.read(summarize, "--no-optional-locks", "status", "--porcelain", "-z", "--no-renames", "--untracked-files=normal")
+        changed, untracked = await git.read(summarize, *options, "status", "--porcelain", "-z", "--no-renames", "-unormal")
     except RepositoryError as error:
-        warn(f"uncommitted changes in {git.directory} are not included, and git cannot tell whether there are any: {error.cause}")
-        return
-    if changes:
-        warn(f"{git.directory} has uncommitted changes, which are not included: {changes}")
+        raise unusable(f"git cannot tell whether {git.directory} has uncommitted changes", remedy, error.cause) from None
+    if changed:
+        raise unusable(f"{git.directory} has uncommitted changes, which the agent would not get: {changed}", f"commit or stash them, or {remedy}")
+    if untracked:
+        warn(f"{git.directory} has untracked files, which are not uploaded until you commit them: {untracked}")
 
 
 async def _upstream(git: Git, source: _Source) -> tuple[str, str]:

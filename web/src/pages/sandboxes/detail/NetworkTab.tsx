@@ -29,7 +29,7 @@ function PolicyDialog({ sandbox, onClose }: { sandbox: Sandbox; onClose: () => v
           hint="One domain, domain:port, IPv4 address or network on each line."
           {...bind('allow')}
         />
-        <TextArea label="Denied destinations" className="mono" hint="A destination that is in both lists is allowed." {...bind('deny')} />
+        <TextArea label="Denied destinations" className="mono" hint="The more specific entry wins, and a denial wins a tie." {...bind('deny')} />
       </Form>
     </Dialog>
   );
@@ -77,7 +77,7 @@ export function NetworkTab({ sandbox }: { sandbox: Sandbox }) {
               ['Injected headers', <Destinations list={policy.inject?.map(describeRule)} />],
             ]}
           />
-          <p className="muted small">The allowed list takes precedence. Private addresses are blocked unless it names them.</p>
+          <p className="muted small">The more specific entry wins. Private addresses are blocked unless listed.</p>
           {editing && <PolicyDialog sandbox={sandbox} onClose={() => setEditing(false)} />}
         </Card>
       </div>

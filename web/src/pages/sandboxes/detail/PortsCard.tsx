@@ -73,7 +73,7 @@ export function PortsCard({ sandbox }: { sandbox: Sandbox }) {
   return (
     <Card title="Ports" actions={edit}>
       {listed.length === 0 && <AnyPort sandboxId={id} />}
-      {listed.length > 0 && ports.length === 0 && <p>All ports are closed.</p>}
+      {listed.length > 0 && ports.length === 0 && <p>No port is exposed. Add one to get its link.</p>}
       {ports.map((port) => (
         <PortLink key={port} sandboxId={id} port={port} />
       ))}
