@@ -64,7 +64,7 @@ case_entrypoint() {
 	expect 0 '' docker run --rm --entrypoint ls "$ENTRY" /work # The image's own command has not run beside it.
 	expect 0 'plain' docker run --rm --entrypoint '' "$ENTRY" echo plain
 	expect 0 'entry x yes ann /work' docker run --rm app x
-	expect 125 '*template that sets its own*' docker run --rm --memory 300m app
+	expect 125 '*the template or snapshot sets*' docker run --rm --memory 300m app
 }
 
 case_large_streams() {
