@@ -17,6 +17,7 @@ func TestEveryFieldIsClassifiedForTheHost(t *testing.T) {
 		"Command": sent, "Envs": sent, "WorkingDir": sent, "User": sent, "PreferredUser": sent, "Probe": sent,
 		"Egress": sent, "Ports": sent, "Resolver": sent, "Labels": sent, "CheckpointTerms": sent, "PreloadKey": sent,
 		"Downloads": sent, "Resources.GPUs": sent, "GPUTypes": masterOnly, "Network": masterOnly, "Annotations": masterOnly,
+		"MergedSecurity": masterOnly,
 	}, func(t *testing.T, path string, want bool) {
 		var a, b Resolved
 		fields.Set(&a, path, 1)
