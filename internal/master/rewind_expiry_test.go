@@ -72,6 +72,7 @@ func TestSandboxesFromAfterARewindExpire(t *testing.T) {
 		// The recovery restarts only the timeouts that the rewind may have changed.
 		late := r.live(e2b)
 		r.execSQL(`UPDATE sandbox SET timeout_us = 1 WHERE id IN ('` + old[0] + `', '` + between + `')`)
+		r.execSQL(`UPDATE sandbox SET timeout_us = 3600000000 WHERE id = '` + old[1] + `'`)
 		r.endSuspension()
 		r.execSQL(`UPDATE sandbox SET expires_us = 1 WHERE id = '` + late + `'`)
 		for _, id := range []string{old[0], between, late} {
