@@ -90,6 +90,7 @@ func checkReuse(w world) {
 	w.refuses("cannot be reused", "sandbox", "create", locked, "--name", "dev", "--reuse")
 	copied := w.create(locked, "--name", "copy", "--timeout", "1h")
 	w.equal("a reuse of a copy", w.create(locked, "--name", "copy", "--reuse").id, copied.id)
+	w.refuses("its timeout", "sandbox", "create", locked, "--name", "copy", "--reuse", "--timeout", "never")
 	w.refuses("its timeout", "sandbox", "create", locked, "--name", "copy", "--reuse", "--on-timeout", "pause")
 	w.equal("the status after the refusals", s.info().Status, client.SandboxPaused)
 	w.equal("a reuse that states nothing", w.create(template, "--name", "dev", "--reuse", "--memory", "300Mi").id, s.id)

@@ -19,6 +19,8 @@ func TestCheckouts(t *testing.T) {
 		"incomplete":  incompleteCheckout,
 		"incremental": incrementalUpload,
 		"shallow":     shallowCheckout,
+		"oversized":   oversizedCheckout,
+		"unsaved":     unsavedFiles,
 	}.runOn(t, cluster.New(t, cluster.Options{Env: []string{"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES=127.0.0.1"}}))
 }
 
@@ -98,6 +100,22 @@ func incompleteCheckout(t *testing.T, c *cluster.Cluster) {
 	wantEqual(t, "delivery", c.WaitDone(id).Delivery.State, "unchanged")
 	_, stderr := assertInCheckout(t, c, []string{"--repo", dir, "--ref", "HEAD"}, checks...)
 	wantContains(t, stderr, "submodule gone is not included", "absent.bin, damaged.bin")
+}
+
+func oversizedCheckout(t *testing.T, c *cluster.Cluster) {
+	url := c.Git.Create(t, "oversized", map[string]string{"a": "a"})
+	service.CommitLFS(t, c.Git.Dir("oversized"), "large.bin", strings.Repeat("x", 80<<20))
+	id := c.Detach("say started$((1))", "--repo", url, "--disk", "64Mi")
+	run := c.WaitDone(id)
+	wantEqual(t, "status", run.Status, "failed")
+	wantContains(t, run.Error.Message+run.Error.Remedy, "--disk")
+	wantEqual(t, "the agent started", strings.Contains(c.Output(id), "started"), false)
+}
+
+func unsavedFiles(t *testing.T, c *cluster.Cluster) {
+	result := c.Try(c.RunArgs("run echo kept >kept.txt; echo lost >lost.txt; chmod 0 lost.txt")...)
+	wantEqual(t, "the command failed", result.Code != 0, true)
+	wantContains(t, result.Stderr, "lost.txt", "only a part of its work was saved")
 }
 
 // A submodule on another host must not get a private repository with the run's credential.

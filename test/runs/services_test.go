@@ -57,7 +57,8 @@ func startPrecedesResumedWork(t *testing.T, c *cluster.Cluster) {
 	r.commit(".paddock/start.sh", "cat code.txt >/tmp/seen; "+connectToMirror+" || echo offline >>/tmp/seen")
 	id := r.want("succeeded", "echo edited >code.txt; echo v2 >app.lock; echo false >.paddock/start.sh", "", "--setup-allow-out", mirrorAddress, "--deny-out", "203.0.113.99")
 	// Setup has its network before and after the start script.
-	r.want("succeeded", "cat /tmp/seen code.txt deps; "+connectToMirror+" || echo offline", "first offline edited v2 offline", "--resume", id, "--no-setup-cache")
+	r.want("succeeded", "cat /tmp/seen code.txt deps; "+connectToMirror+" || echo offline", "first offline edited v2 offline", "--resume", id, "--no-setup-cache",
+		"--setup-allow-out", mirrorAddress)
 }
 
 func TestAnOldGuestDoesNotSkipStartSilently(t *testing.T) {

@@ -59,7 +59,7 @@ func TestSetup(t *testing.T) {
 		"cache": setupIsCached, "sources": cachedSetupFollowsItsSources, "own commit": cachedSetupKeepsCommit, "resume": resumedSetup, "failure": setupFails,
 		"sudo": setupHasSudo, "cancel": setupIsCancelled, "bad input": badSetups, "blocked": blockedSetupRunsAgain,
 		"services": servicesLastThroughCheck, "start failure": startFails, "resumed start": startPrecedesResumedWork,
-		"inject": injectedSecrets(internet), "mcp": agentGetsMCPServers,
+		"denials": resumedRunKeepsDenials, "inject": injectedSecrets(internet), "mcp": agentGetsMCPServers,
 		"dev container": devcontainerIsBuiltOnce, "dev container by URL": devcontainerFromURL,
 	}.runOn(t, c)
 }
@@ -162,10 +162,20 @@ func resumedSetup(t *testing.T, c *cluster.Cluster) {
 	wantContains(t, c.Output(r.want("cached", "cat deps", "v1 first", "--resume", id)), "pass --setup-internet")
 	id = r.want("succeeded", "cat deps; echo false >.paddock/setup.sh", "v2 edited", "--resume", id, "--setup-allow-out", mirrorAddress)
 	r.want("cached", "cat deps", "v1 first", "--resume", id) // the agent's script needs consent
+	locked := r.want("cached", "echo v3 >app.lock", "", "--setup-allow-out", mirrorAddress)
+	r.want("cached", "cat deps", "v1 first", "--resume", locked) // So do its lock files, whose hooks would reach the mirror.
 	r.want("failed", "cat deps", "v1 first", "--resume", id, "--setup-internet")
 	r.want("cached", "cat deps", "v1 first")
 	r.commit("app.lock", "v2\n")
 	r.want("succeeded", "cat deps", "v2 first", "--setup-internet")
+}
+
+func resumedRunKeepsDenials(t *testing.T, c *cluster.Cluster) {
+	const probe, network = connectToMirror + " 2>/dev/null && echo online || echo offline", "203.0.113.0/24"
+	r := newSetupRepo(t, c, "true")
+	id := r.want("", probe, "offline", "--no-setup", "--deny-out", mirrorAddress)
+	r.want("", probe, "offline", "--resume", id, "--allow-out", network)
+	r.want("", probe, "online", "--resume", id, "--allow-out", network, "--deny-out", "203.0.113.99")
 }
 
 func blockedSetupRunsAgain(t *testing.T, c *cluster.Cluster) {

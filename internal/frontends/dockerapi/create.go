@@ -108,9 +108,7 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (c *
 	}
 	created.Sandbox.Labels[labelKind] = kindContainer
 	c = s.newContainer(created.Sandbox)
-	if err = checkSize(&d.Host, created.Sandbox); err == nil {
-		err = c.connect(ctx, containerlink.PathCreate, spec)
-	}
+	err = c.connect(ctx, containerlink.PathCreate, spec)
 	if err == nil { // From now on, other servers list and renew the container.
 		_, err = retry(ctx, patience, func() (*client.Sandbox, error) {
 			return s.API.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: created.SandboxID, Labels: c.labels(false)})
@@ -131,14 +129,6 @@ func (s *Server) revoke(ctx context.Context, requestID string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTimeout)
 	defer cancel()
 	_ = s.API.DeleteSandboxByRequestID(ctx, requestID) // otherwise it expires
-}
-
-// checkSize refuses a sandbox whose template has overruled the size that the container asked for.
-func checkSize(h *hostConfig, got *client.Sandbox) error {
-	if cmp.Or(h.milliCPU(), got.MilliCPU) != got.MilliCPU || cmp.Or(h.Memory, got.MemBytes) != got.MemBytes {
-		return refuse("another size for a template that sets its own", "leave out --cpus and --memory, or build the template with --max-cpu and --max-memory")
-	}
-	return nil
 }
 
 // explainCreate translates the error of a sandbox's create.

@@ -113,6 +113,7 @@ func (h holder) difference(req client.SandboxCreateRequest) (string, error) {
 	stated, has := cmp.Or(req.Network, &client.NetworkConfig{}), cmp.Or(h.network.Config, &client.NetworkConfig{})
 	mounts := spec.Mounts(h.template.Overrides, h.request.Containers)
 	l := h.row.Lifecycle
+	mustLast := req.OnTimeout == client.OnTimeoutPause || req.Timeout != nil && *req.Timeout == spec.NoTimeout
 	for _, setting := range []struct {
 		name string
 		same bool
@@ -121,7 +122,7 @@ func (h holder) difference(req client.SandboxCreateRequest) (string, error) {
 		{"its template's privileges", reflect.DeepEqual(spec.TemplateSecurity(h.named.Overrides), spec.TemplateSecurity(h.template.Overrides))},
 		{"its network policy", sameEgress},
 		{"its injection rules", h.hasInjections(stated)},
-		{"its timeout, which deletes it", req.OnTimeout != client.OnTimeoutPause || l.OnTimeout == sandbox.Pause || l.Timeout == 0},
+		{"its timeout, which deletes it", !mustLast || l.OnTimeout == sandbox.Pause || l.Timeout == 0},
 		{"allowPublicTraffic", stated.AllowPublicTraffic == nil || *stated.AllowPublicTraffic == (l.TrafficToken == "")},
 		{"maskRequestHost", stated.MaskRequestHost == "" || stated.MaskRequestHost == has.MaskRequestHost},
 		{"its name servers", container(req).DNS == nil || reflect.DeepEqual(container(req).DNS, container(h.request).DNS)},

@@ -73,8 +73,8 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 	}
 	in.Setup = &nodelink.Setup{
 		Command: setup.GetCommand(), TimeoutSeconds: seconds(n.config.SetupTimeout), CacheBytes: setup.GetCacheBytes(), NoCache: setup.GetNoCache(),
-		// An agent could use a script or a package's hook to reach the internet, or to use a secret, in the next run.
-		BaseOnly:  setup.GetNetworkInherited() && (netpolicy.HasInternet(policy) || injects(policy)),
+		// An agent could use a script or a package's hook to reach what only setup may, or to use a secret, in the next run.
+		BaseOnly:  setup.GetNetworkInherited() && setup.GetNetwork() != "",
 		NewScript: !setup.GetNetworkInherited() && setup.GetNetwork() != "",
 	}
 	if l.revision < nodelink.RevisionSources { // its cache may have output that was made from other sources

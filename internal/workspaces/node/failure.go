@@ -32,7 +32,7 @@ func explain(err error, fallback *fault.Code, operation string) *nodelink.Error 
 	case errors.As(err, &coded):
 		return coded
 	case isDiskFull(err):
-		return failure(fault.SandboxDiskFull, "%s: the sandbox's disk is full", operation)
+		return failure(fault.SandboxDiskFull, "%s: the sandbox's disk is full; a run gets a larger one with --disk", operation)
 	}
 	if detail := (*fault.Error)(nil); errors.As(err, &detail) {
 		if detail.Cause != nil {

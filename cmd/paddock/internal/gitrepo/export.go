@@ -58,11 +58,12 @@ func (r Repo) Source(ctx context.Context, branch string) (Source, error) {
 			return refuse(fault.InvalidInput, "pass a repository's top directory or URL with --repo", "%s is not a Git repository, and the repository above it has no files there", r.dir)
 		}
 	}
-	if s.visible = branch == "" || branch == current && !s.isTag; !s.visible {
+	s.visible = branch == "" || branch == current && !s.isTag
+	if !s.visible {
 		return s, ctx.Err()
 	}
-	if inside, _ := r.output(ctx, "rev-parse", "--is-inside-work-tree"); inside != "true" {
-		return s, ctx.Err()
+	if inside, _ := r.output(ctx, "rev-parse", "--is-inside-work-tree"); inside == "false" { // After an error, git status says why.
+		return s, nil
 	}
 	var changed []string
 	err := r.bound(ctx).Each(nil, 0, func(entry string) {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/probe"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -92,6 +94,23 @@ func TestMissingRequirementIsReported(t *testing.T) {
 	}
 	if err := probe.Image(filepath.Join(dir, "none")); err == nil {
 		t.Error("Image succeeded in a missing directory")
+	}
+}
+
+// A kernel without NFT_CONNLIMIT accepts the base table, and refuses a sandbox's own chain.
+func TestRulesIncludeThoseOfASandbox(t *testing.T) {
+	tier.Integration(t)
+	nft, err := exec.LookPath("nft")
+	testkit.Must(t, err)
+	dir := t.TempDir()
+	script := `#!/bin/sh
+rules=$(cat)
+case $rules in *"ct count"*) echo "no connlimit" >&2; exit 1 ;; esac
+echo "$rules" | ` + nft + ` "$@"`
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "nft"), []byte(script), 0o755))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	if err := probe.Rules(t.Context()); err == nil || !strings.Contains(err.Error(), "no connlimit") {
+		t.Errorf("without connection limits: %v", err)
 	}
 }
 
