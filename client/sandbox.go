@@ -53,7 +53,7 @@ type Sandbox struct {
 	// known state: the sandbox may still run, and continues if the host returns.
 	Unreachable bool `json:"unreachable,omitempty"`
 	// Phase refines Status with why the sandbox has it: starting, running, rolling_back, idling, idle, idle_moving, waking,
-	// moving, pausing, paused, timed_out, damaged, stored, resuming, terminating or terminated. Later releases may add values.
+	// moving, pausing, paused, timed_out, crashed, damaged, stored, resuming, terminating or terminated. Later releases may add values.
 	Phase string `json:"phase,omitempty"`
 	// Moving is set while a drain has paused the sandbox to resume it on another host.
 	Moving bool `json:"moving,omitempty"`

@@ -33,7 +33,8 @@ type SandboxCreateRequest struct {
 	// PausedRetention deletes the sandbox once its timeout has kept it paused for that many seconds. It needs
 	// OnTimeoutPause. By default such a sandbox is kept, and so is one whose OnTimeout is set again later.
 	PausedRetention int64 `json:"paused_retention,omitempty"`
-	// Throwaway says that Timeout only removes the sandbox if its client has abandoned it. Copies do not inherit such a timeout.
+	// Throwaway says that the sandbox's files need not last: a sync does nothing, and a crash ends the sandbox.
+	// Copies inherit neither that nor its Timeout.
 	Throwaway bool `json:"throwaway,omitempty"`
 	// NoInherit lists settings that are not taken from the snapshot, since a false or empty
 	// field counts as unset: auto_resume, distribution_scope, allowOut, denyOut,

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds and edits the pinned gVisor with the patches of tools/runsc/patches: see docs/gvisor.md.
-#   runsc.sh /PATH            builds runsc into that file; SPEEDUPS=off leaves out the speed patches
+#   runsc.sh /PATH            builds runsc into that file; SPEEDUPS=off leaves out the speed patches, and the journal that needs them
 #   runsc.sh old NAME /PATH   builds the runsc of tools/runsc/old/NAME, which only the memory of earlier releases needs
 #   runsc.sh open DIR         creates a Git repository with upstream's tree and one commit for each patch
 #   runsc.sh export DIR       replaces the patches by that repository's commits
@@ -69,7 +69,7 @@ patched_module() {
 	cd "$1"
 	copy_upstream gvisor
 	for patch in "$pin"/patches/*.patch; do
-		case ${patch##*/} in ????-speed-*) [ "${SPEEDUPS:-}" != off ] || continue ;; esac
+		case ${patch##*/} in ????-speed-* | *-journal-*) [ "${SPEEDUPS:-}" != off ] || continue ;; esac
 		# Only a program of the target's architecture can compile its filters.
 		case ${patch##*/} in ????-speed-precompile-*) [ "$native" ] || continue ;; esac
 		git -C gvisor apply "$patch" || die "${patch##*/} does not apply: see docs/gvisor.md"

@@ -37,7 +37,7 @@ var excuses = []struct{ pattern, reason string }{
 	{`create Containers.Security.(Privileged|Capabilities.AddAmbient)`, "always refused"},
 	{`create Containers.Security.Capabilities.MicroVMOnly`, "the hosts have only gVisor"},
 	{`create Containers.NoStart`, "each sandbox here runs a web server as its start command; see test/dockerapi"},
-	{`create (Throwaway|NamedVolumes.Downloads.InternetByDefault)`, "only the CLI's commands set it; see test/defaults"},
+	{`create (Throwaway|NamedVolumes.Downloads.InternetByDefault)`, "see test/crashes and test/defaults"},
 	{`create Containers.DNS.Servers`, "needs a resolver; see test/egress"},
 }
 

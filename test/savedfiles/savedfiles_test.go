@@ -142,6 +142,10 @@ func (r rig) saveInEveryWay(template, driver, first, second string) {
 	atSnapshot := want
 	want = r.list(id)
 	check("a clone without memory", r.run("sandbox", "clone", "--memory=false", id))
+	if driver != "microvm" {
+		r.crash(id)
+		check("a crash", id)
+	}
 	r.losePower(id)
 	r.run("sandbox", "resume", id)
 	check("an autosave", id)
@@ -161,6 +165,15 @@ func (r rig) saveInEveryWay(template, driver, first, second string) {
 	committed := r.run("sandbox", "create", template+driver, "--driver", driver)
 	r.compare("a commit", want.inImage(hidden...), r.list(committed).inImage(hidden...))
 	r.run("sandbox", "delete", id, committed)
+}
+
+// crash kills the runtime of a sandbox that has synced its files, and resumes it.
+func (r rig) crash(id string) {
+	r.shell(id, "sync")
+	_, e := hostdisk.Of(r.t, r.Cluster).Sandbox(id)
+	r.Check(e.Kernel.Kill())
+	r.Eventually("the sandbox is paused", func() bool { return strings.Contains(r.Try("sandbox", "info", id).Stdout, "PAUSED") })
+	r.run("sandbox", "resume", id)
 }
 
 // losePower waits for an autosave, and then kills Paddock and the sandbox.

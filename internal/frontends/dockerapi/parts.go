@@ -81,7 +81,7 @@ func (s *Server) tryMerge(ctx context.Context, part, task string) error {
 	requestID := "docker-merge-" + randomID()[:32]
 	defer s.revoke(ctx, requestID)
 	created, err := s.API.CreateSandbox(ctx, client.SandboxCreateRequest{
-		RequestID: requestID, TemplateID: mergeTemplate, Driver: s.Driver, Timeout: new(client.Seconds(lifetime)), Wait: client.Seconds(s.Wait),
+		RequestID: requestID, TemplateID: mergeTemplate, Driver: s.Driver, Timeout: new(client.Seconds(lifetime)), Throwaway: true, Wait: client.Seconds(s.Wait),
 		Containers: []client.Container{{NoStart: true}},
 		Network:    &client.NetworkConfig{AllowInternetAccess: new(false), AllowPublicTraffic: new(false)},
 		// The part is read-only, so that the two volumes can be on different hosts.

@@ -154,7 +154,7 @@ func (c *content) tryMount() error {
 
 func (c *content) startHelper() error {
 	created, err := c.api.CreateSandbox(c.ctx, client.SandboxCreateRequest{
-		TemplateID: c.cfg.VolumeTemplate, Timeout: new(int64(helperTimeout)), Secure: new(true), Labels: map[string]string{helperLabel: c.volume.Name},
+		TemplateID: c.cfg.VolumeTemplate, Timeout: new(int64(helperTimeout)), Throwaway: true, Secure: new(true), Labels: map[string]string{helperLabel: c.volume.Name},
 		NamedVolumes: []client.NamedVolumeMount{{Name: c.volume.Name, Path: helperMount}},
 		Network:      &client.NetworkConfig{AllowInternetAccess: new(false), AllowPublicTraffic: new(false)},
 	})

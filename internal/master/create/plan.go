@@ -98,6 +98,7 @@ func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
 	r.NetworkRevision = l.Revision
 	r.ReadOnlyVolumes = p.readOnlyVolumes()
 	r.IdlePauseMs = max(p.req.IdlePauseMS, 0)
+	r.Throwaway = p.req.Throwaway
 	return r
 }
 

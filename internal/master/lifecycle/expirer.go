@@ -180,7 +180,7 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 
 // mayExpire reports whether the timeout of s applies now. A pause loses nothing, so it always does.
 func mayExpire(s sandbox.Sandbox, verdict deletion.Verdict) bool {
-	if s.Retained() {
+	if s.Retained() || s.Phase() == sandbox.PhaseCrashed {
 		return verdict.AllowsExpiry(s.CreatedAt)
 	}
 	if s.State != sandbox.Running && !s.Idle() {
@@ -205,7 +205,7 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 			return err
 		}
 		over, err := sandboxdb.TakeExpired(ctx, tx, id, s.State)
-		if err != nil || !over {
+		if err != nil || !over || s.Phase() == sandbox.PhaseCrashed && s.Lifecycle.OnTimeout == sandbox.Pause {
 			return err
 		}
 		damaged := s.Loss().IsDamage() // A master of 0.4.0 can leave a damaged sandbox in its idle pause.

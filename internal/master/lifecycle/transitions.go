@@ -310,7 +310,7 @@ func StateError(s sandbox.Sandbox) error {
 		return fault.New(fault.SandboxGone, "sandbox %s has terminated (reason: %s)", s.ID, s.Reason)
 	}
 	err := &fault.Error{Code: fault.SandboxNotReady, Message: "sandbox " + string(s.ID) + " is " + sandbox.Describe(s.State, s.Reason)}
-	if phase := s.Phase(); phase == sandbox.PhasePaused || phase == sandbox.PhaseTimedOut || s.Evicted() {
+	if phase := s.Phase(); phase == sandbox.PhasePaused || phase == sandbox.PhaseTimedOut || phase == sandbox.PhaseCrashed || s.Evicted() {
 		err.Remedy = "resume it with `paddock sandbox resume " + string(s.ID) + "`"
 	}
 	return err

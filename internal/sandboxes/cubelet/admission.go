@@ -110,7 +110,7 @@ func sameRequest(a, b journal.Entry) bool {
 		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) &&
 		a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
 		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) &&
-		a.Driver == b.Driver && a.Shm == b.Shm && a.IdlePause == b.IdlePause &&
+		a.Driver == b.Driver && a.Shm == b.Shm && a.IdlePause == b.IdlePause && a.Throwaway == b.Throwaway &&
 		slices.Equal(a.Volumes, b.Volumes) && slices.Equal(a.ReadOnlyVolumes, b.ReadOnlyVolumes) && reflect.DeepEqual(a.Downloads, b.Downloads)
 }
 

@@ -8,13 +8,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
-// autosave replaces the autosave of s. It skips a sandbox that is busy or whose driver cannot save.
+// autosave replaces the autosave of s. It skips a sandbox that is busy or throwaway, or whose driver cannot save.
 func (c *Cubelet) autosave(ctx context.Context, s *Runner) error {
 	if ctx.Err() != nil || !s.opMu.TryLock() {
 		return ctx.Err()
 	}
 	defer s.opMu.Unlock()
-	if _, current, replaced := s.observe(); current != running || replaced || !s.can.SavesFiles {
+	if _, current, replaced := s.observe(); current != running || replaced || !s.can.SavesFiles || s.spec.Throwaway {
 		return nil
 	}
 	return ignore.Error(c.writeAutosave(ctx, s, func() error { return nil }), fault.Unsupported)

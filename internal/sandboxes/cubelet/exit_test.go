@@ -49,7 +49,7 @@ func (f *fixture) awaitExit(id, reason string) {
 func TestSandboxExitIsDetected(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).open().withImage()
-	s := f.create(request())
+	s := f.create(throwaway())
 	check(t, syscall.Kill(f.kernelPID(s.GetSandboxId()), syscall.SIGKILL))
 	f.awaitExit(s.GetSandboxId(), "exited")
 	f.mustHaveReleased(s.GetSandboxId())
@@ -66,7 +66,7 @@ func TestDeleteLeavesReusedAddressIntact(t *testing.T) {
 	f := newFixture(t)
 	f.cfg.Cubelet.NetworkPool = 0 // lets the test control the next address
 	f.open().withImage()
-	before, dead := f.create(request()), f.create(request())
+	before, dead := f.create(request()), f.create(throwaway())
 	f.delete(before.GetSandboxId())
 	check(t, syscall.Kill(f.kernelPID(dead.GetSandboxId()), syscall.SIGKILL))
 	f.awaitExit(dead.GetSandboxId(), "exited")

@@ -364,6 +364,13 @@ func request() *hostpb.CreateSandboxRequest {
 	}
 }
 
+// throwaway is a request for a sandbox that a crash ends.
+func throwaway() *hostpb.CreateSandboxRequest {
+	r := request()
+	r.Throwaway = true
+	return r
+}
+
 func (f *fixture) create(r *hostpb.CreateSandboxRequest) *hostpb.Sandbox {
 	f.t.Helper()
 	resp, err := f.host.CreateSandbox(f.ctx(), r)

@@ -150,7 +150,7 @@ func TestRebootIsReportedAsExitReason(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.cfg.Cubelet.OnStop = "keep"
-	id := f.open().withImage().create(request()).GetSandboxId()
+	id := f.open().withImage().create(throwaway()).GetSandboxId()
 	f.losePower(id)
 	path := f.path("sandboxes", id, "journal.json")
 	entry, err := os.ReadFile(path)

@@ -16,13 +16,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // adoptTimeout bounds the wait for the guest of a sandbox that is being adopted.
 const adoptTimeout = 5 * time.Second
 
 // recoverSandboxes performs crash recovery by reconciling the journal with the machine. It adopts
-// running sandboxes, lists confirmed ones that have died as exited, and removes all other resources
+// running sandboxes, pauses confirmed ones that have died or lists them as exited, and removes all other resources
 // of this cubelet.
 func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 	entries, torn, err := c.journal.List()
@@ -33,7 +34,14 @@ func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 		return err
 	}
 	for i, before := range entries {
-		err := c.saved.RecoverAutosave(ctx, &entries[i], "while its host was down")
+		if before.Protected {
+			continue // handleExit finds newer files
+		}
+		reason := exitOfInit
+		if before.Kernel.FromEarlierBoot() {
+			reason = sandbox.ExitHostRestarted
+		}
+		err := c.saved.RecoverAutosave(ctx, &entries[i], crashCause(reason), time.Time{})
 		if err == nil && before.Saved == nil && entries[i].Saved != nil {
 			err = noteRecovery(before, c.journal.Path(before.BoxID()))
 		}

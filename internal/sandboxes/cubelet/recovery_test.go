@@ -119,7 +119,7 @@ func TestRunningSandboxesAreAdopted(t *testing.T) {
 	f := newFixture(t)
 	kill, died := f.openChild("")
 	f.withImage()
-	a, b, c := f.create(request()), f.create(request()), f.create(request())
+	a, b, c := f.create(request()), f.create(throwaway()), f.create(throwaway())
 	check(t, f.write(a.GetSandboxId(), "/root/kept", []byte("since before")))
 	kernel := f.kernelPID(c.GetSandboxId())
 	kill()

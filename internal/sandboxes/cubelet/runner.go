@@ -150,7 +150,7 @@ func (env *environment) runtimeSandbox(e journal.Entry, group *cgroup.Group) run
 		Log: filepath.Join(dir, "log"), Files: env.rootFiles(e), Join: group.Command, OpenFiles: e.OpenFiles,
 		Image: env.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes,
 		MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,
-		OneCore: env.canPin(e.Driver) && fitsOneCore(e.Resources),
+		OneCore: env.canPin(e.Driver) && fitsOneCore(e.Resources), Throwaway: e.Throwaway,
 	}
 }
 

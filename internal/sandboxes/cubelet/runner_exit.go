@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
+
+const exitOfInit = "exited: the sandbox's init process ended"
 
 // watch calls handleExit when the kernel of s exits, unless the cubelet stops first. The caller
 // holds the ledger's lock, except during recovery.
@@ -25,8 +26,8 @@ func (s *Runner) watch() {
 	})
 }
 
-// handleExit records that a sandbox exited on its own and releases its resources. The sandbox stays
-// listed until it is deleted or jobs.Housekeeper removes it.
+// handleExit pauses a sandbox that has ended on its own, or else records its exit and releases its resources.
+// The sandbox then stays listed until it is deleted or jobs.Housekeeper removes it.
 func (s *Runner) handleExit() {
 	s.ledger.Lock()
 	memBytes, rebooted := s.size().MemBytes, s.status.Kernel.FromEarlierBoot()
@@ -35,7 +36,7 @@ func (s *Runner) handleExit() {
 	if rebooted {
 		reason = sandbox.ExitHostRestarted
 	}
-	if (s.crashed() || reason == sandbox.ExitImageDamaged) && s.pauseWithAutosave(reason) {
+	if !s.spec.Throwaway && s.pauseAfterCrash(reason) {
 		s.env.metrics.exited.WithLabelValues(cause).Inc()
 		return
 	}
@@ -61,54 +62,6 @@ func (s *Runner) handleExit() {
 }
 
 func (s *Runner) crashed() bool { return s.driver.Crashed(s.box) }
-
-// pauseWithAutosave makes a paused sandbox of one that has crashed or touched a damaged page, and reports whether it had
-// an autosave or its own origin for that. It keeps the generation; the master's reconciler follows the new state.
-func (s *Runner) pauseWithAutosave(reason string) (done bool) {
-	when, damaged := "in a crash of its virtual machine", reason == sandbox.ExitImageDamaged
-	if damaged {
-		when = "on a damaged page"
-		reason = reason + "; what it did since its last resume, rollback or autosave is lost"
-	}
-	finished := s.retry("failed to keep the autosave of a crashed sandbox", func(ctx context.Context) error {
-		s.opMu.Lock()
-		defer s.opMu.Unlock()
-		s.ledger.Lock()
-		if s.state != running || s.env.saved.AutosavedAt(s.boxID).IsZero() && !s.env.saved.HasOwnOrigin(s.boxID) {
-			s.ledger.Unlock()
-			return nil
-		}
-		e := s.entry()
-		s.stepLocked(onPause) // refuses other transitions
-		s.ledger.Unlock()
-		if damaged {
-			e.Reason = reason
-		} else {
-			_ = os.RemoveAll(s.box.Dir) // makes room on a full disk; release reports a failure
-		}
-		err := s.env.saved.RecoverOrigin(&e)
-		if err == nil {
-			err = s.env.saved.RecoverAutosave(ctx, &e, when)
-		}
-		s.ledger.Lock()
-		defer s.ledger.Unlock()
-		if done = err == nil && e.Saved != nil && !s.removingLocked(); !done {
-			s.stepLocked(onReverted)
-			return err
-		}
-		s.stepLocked(onSaved)
-		s.reason = reason
-		s.status.Phase = e.Phase
-		s.status.Saved = e.Saved
-		s.status.Reason = e.Reason
-		s.cancelAlive()
-		return nil
-	})
-	if done {
-		s.releasePaused()
-	}
-	return done || !finished // the next start recovers it
-}
 
 func (s *Runner) markExited(reason string) bool {
 	s.ledger.Lock()
@@ -136,5 +89,5 @@ func exitCause(s *Runner, memBytes int64) (cause, reason string) {
 	case s.group.PIDLimitHits() > 0:
 		return "pids", fmt.Sprintf("pids: the sandbox exceeded its limit of %d host processes", maxPIDs)
 	}
-	return "exited", "exited: the sandbox's init process ended"
+	return "exited", exitOfInit
 }

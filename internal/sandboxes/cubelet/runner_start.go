@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
@@ -303,8 +304,8 @@ func (s *Runner) activate(ctx context.Context) error {
 		}
 	}
 	s.update(func() { s.status.Steps = maps.Clone(s.steps) })
-	if err := s.env.saved.SeedAutosave(s.boxID, s.source); err != nil {
-		return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", s.id)
+	if err := s.protect(ctx); err != nil {
+		return fault.Wrap(fault.DataDirUnusable, err, "writable layer of sandbox %s", s.id)
 	}
 	if err := s.timed(ctx, "confirm", func() error { return s.record() }); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
@@ -370,9 +371,8 @@ func (s *Runner) awaitReady(ctx context.Context) error {
 	})
 }
 
-// record journals a step of the start of s. A new sandbox skips the fsync, because a crash of the
-// machine destroys everything that its entry describes. One with saved state or an autosave does
-// not, because those must be found again.
+// record journals a step of the start of s. A new sandbox leaves the fsync to syncSoon. One with saved
+// state or an autosave does not, because those must be found again.
 func (s *Runner) record() error {
 	if s.source != nil && (s.source.Paused || s.env.saved.Autosaves) {
 		return s.env.journal.Put(s.entry())
@@ -384,12 +384,13 @@ func (s *Runner) record() error {
 // same disk.
 const syncDelay = 20 * time.Millisecond
 
-// syncSoon makes an entry durable in the background, so that the host can report the sandbox's exit
+// syncSoon makes an entry and its origin durable in the background, so that the host finds the sandbox
 // after a power loss. Until then, only the master's reconciler would notice that it is missing.
 func (env *environment) syncSoon(box string) {
 	env.wg.Go(func() {
 		_ = backoff.Sleep(env.baseCtx, syncDelay) // at shutdown, sync at once
-		if err := env.journal.Sync(box); err != nil {
+		origin := ignore.NotExist(savedstate.SyncTree(savedstate.Files(env.saved.Origin(box))))
+		if err := errors.Join(origin, env.journal.Sync(box)); err != nil {
 			env.log.ErrorContext(env.baseCtx, "failed to sync the journal entry",
 				slog.String("sandbox_id", box), slog.String("error", err.Error()))
 		}

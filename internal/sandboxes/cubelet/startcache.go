@@ -45,6 +45,7 @@ func (c *Cubelet) beginCheckpointLocked(like journal.Entry, prepare func(context
 	// counts toward no warm pool
 	e.Hostname = e.ID
 	e.TemplateID = ""
+	e.Throwaway = true
 	var err error
 	if e.Network, err = c.nets.Reserve(e.ID); err != nil {
 		return nil // the next create tries again

@@ -787,7 +787,9 @@ type CreateSandboxRequest struct {
 	// After this long without use, heartbeats report the sandbox as idle. 0 means never.
 	IdlePauseMs int64 `protobuf:"varint,90,opt,name=idle_pause_ms,json=idlePauseMs,proto3" json:"idle_pause_ms,omitempty"`
 	// Sent only to a host that registered this capability for the driver. It needs secrets.
-	Downloads     *Downloads `protobuf:"bytes,91,opt,name=downloads,proto3" json:"downloads,omitempty"`
+	Downloads *Downloads `protobuf:"bytes,91,opt,name=downloads,proto3" json:"downloads,omitempty"`
+	// Its files need not survive a crash, which ends it.
+	Throwaway     bool `protobuf:"varint,92,opt,name=throwaway,proto3" json:"throwaway,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1065,6 +1067,13 @@ func (x *CreateSandboxRequest) GetDownloads() *Downloads {
 		return x.Downloads
 	}
 	return nil
+}
+
+func (x *CreateSandboxRequest) GetThrowaway() bool {
+	if x != nil {
+		return x.Throwaway
+	}
+	return false
 }
 
 // Downloads makes the egress proxy use the one volume of the sandbox that has no target.
@@ -9502,7 +9511,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x15RemoveArtifactRequest\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\"\x18\n" +
-	"\x16RemoveArtifactResponse\"\xdf\f\n" +
+	"\x16RemoveArtifactResponse\"\xfd\f\n" +
 	"\x14CreateSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -9551,7 +9560,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"host_guest\x185 \x01(\bR\thostGuest\x12\"\n" +
 	"\ridle_pause_ms\x18Z \x01(\x03R\vidlePauseMs\x128\n" +
-	"\tdownloads\x18[ \x01(\v2\x1a.paddock.host.v1.DownloadsR\tdownloads\x1a7\n" +
+	"\tdownloads\x18[ \x01(\v2\x1a.paddock.host.v1.DownloadsR\tdownloads\x12\x1c\n" +
+	"\tthrowaway\x18\\ \x01(\bR\tthrowaway\x1a7\n" +
 	"\tEnvsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +

@@ -25,7 +25,7 @@ type Loss string
 // The losses.
 const (
 	LossNone     Loss = ""
-	LossCrash    Loss = "crash"    // it crashed, and has the files of its last autosave
+	LossCrash    Loss = "crash"    // it crashed, and has only its files
 	LossDamage   Loss = "damage"   // a pause or a start met damaged state
 	LossSalvaged Loss = "salvaged" // its host has kept what was intact of damaged state
 )

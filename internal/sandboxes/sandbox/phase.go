@@ -19,6 +19,7 @@ const (
 	PhasePausing     Phase = "pausing"
 	PhasePaused      Phase = "paused"
 	PhaseTimedOut    Phase = "timed_out"
+	PhaseCrashed     Phase = "crashed"
 	PhaseDamaged     Phase = "damaged"
 	PhaseStored      Phase = "stored"
 	PhaseResuming    Phase = "resuming"
@@ -68,6 +69,7 @@ var Phases = []PhaseRule{
 	{PhasePausing, ChargeAll, false, WakeByCause, "A pause is saving it."},
 	{PhasePaused, ChargeSpace, false, WakeByCause, "Its saved state is on its host."},
 	{PhaseTimedOut, ChargeSpace, false, WakeByCause, "Its timeout has paused it."},
+	{PhaseCrashed, ChargeSpace, true, WakeNever, "Its runtime has ended unexpectedly, and its host has kept its files."},
 	{
 		PhaseDamaged, ChargeSpace, false, WakeByCause,
 		"Its host has found damage in its saved state. A wake-up needs a current durable copy.",
@@ -113,6 +115,8 @@ func (s Sandbox) Phase() Phase {
 		return Phase(s.State)
 	case s.Detached():
 		return PhaseStored
+	case s.Loss() == LossCrash:
+		return PhaseCrashed
 	case s.Loss().IsDamage():
 		return PhaseDamaged
 	case t.PausedBy == CauseTimeout:

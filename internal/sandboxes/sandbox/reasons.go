@@ -3,6 +3,7 @@ package sandbox
 import (
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -28,8 +29,21 @@ const ReasonRescheduled = "bounced"
 // LivesOn reports whether a sandbox that a host removes for this reason continues on another host.
 func LivesOn(reason string) bool { return reason == ReasonRescheduled }
 
-// reasonCrashed is the reason of a sandbox that its host has paused after a crash.
-const reasonCrashed = ExitCrashed + "; its files are those of its last autosave"
+// filesFrom follows the cause in the reason of a sandbox that its host has paused after a crash.
+const filesFrom = "; its files are those of "
+
+// CrashNote returns that reason, given the time of the files.
+func CrashNote(cause string, at time.Time) string {
+	return cause + filesFrom + at.UTC().Format(time.RFC3339)
+}
+
+// explainCrash completes the note of a host of 0.6.0, which has no time.
+func (n HostNote) explainCrash() string {
+	if n == ExitCrashed {
+		return ExitCrashed + filesFrom + "its last autosave"
+	}
+	return string(n)
+}
 
 // ReadEnding returns the cause of a termination that was recorded only as text.
 func ReadEnding(reason string) Cause {
@@ -60,10 +74,10 @@ type HostNote string
 // Loss returns the harm that the host reports.
 func (n HostNote) Loss() Loss {
 	switch {
-	case n == ExitCrashed:
-		return LossCrash
 	case strings.HasPrefix(string(n), DamagePrefix):
 		return LossSalvaged
+	case n == ExitCrashed, strings.Contains(string(n), filesFrom):
+		return LossCrash
 	}
 	return LossNone
 }

@@ -46,7 +46,7 @@ func (r Result) explain(t Transition) (string, Loss) {
 	case r.On == OnPaused && errors.Is(r.Err, fault.MemoryImageDamaged):
 		return r.Err.Error(), LossDamage
 	case r.On == OnPaused && r.Note.Loss() == LossCrash:
-		return reasonCrashed, LossCrash
+		return r.Note.explainCrash(), LossCrash
 	case r.Note.Loss() == LossSalvaged:
 		return string(r.Note), LossSalvaged
 	}
@@ -91,6 +91,9 @@ func (s *Sandbox) applyPaused(r Result, t Transition, now time.Time) {
 		return
 	case r.On == OnPaused:
 		next.PausedBy = t.Why()
+	}
+	if next.Loss == LossCrash && l.OnTimeout != Pause {
+		return // A crash does not lift a timeout that deletes.
 	}
 	s.startRetention(now)
 }

@@ -87,7 +87,7 @@ func ListExpired(ctx context.Context, tx *store.Tx, f ExpiryFilter) ([]sandbox.S
 	w.And("expires_us >= ? AND expires_us <= ?", since, tx.Now.UnixMicro())
 	w.AndIf(f.DeadlinesOnly, hasDeadline(tx))
 	w.AndIf(f.SkipEvictedDeadlines, "(state <> 'paused' OR LENGTH(host_id) > 0 OR NOT "+hasDeadline(tx)+")")
-	w.And("(state <> ? OR "+isIdle+" OR "+tx.HasField("request", "paused_retention")+")", string(sandbox.Paused))
+	w.And("(state <> ? OR "+isIdle+" OR "+hasCrashed+" OR "+tx.HasField("request", "paused_retention")+")", string(sandbox.Paused))
 	w.And("(state NOT IN (?, ?) OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))",
 		string(sandbox.Running), string(sandbox.Paused), f.StaleBefore.UnixMicro())
 	list, err := store.Collect(ctx, tx, scanSandbox,

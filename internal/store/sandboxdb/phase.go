@@ -19,6 +19,8 @@ const (
 	HasEvictedMark = `(INSTR(wish, '"evicted":true') > 0)`
 
 	isIdle = `(` + inPause + ` AND ` + HasIdleMark + `)`
+	// hasCrashed is sandbox.PhaseCrashed for a row that is known to be paused.
+	hasCrashed = `(INSTR(wish, '"loss":"crash"') > 0 AND NOT (` + hasMove + `))`
 	// chargesOnlySpace matches the phases with sandbox.ChargeSpace.
 	chargesOnlySpace = `(state = 'paused' AND (` + HasIdleMark + ` OR NOT (` + hasMove + `)))`
 )

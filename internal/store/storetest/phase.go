@@ -17,7 +17,7 @@ func phasesInSQL(t *testing.T, fresh Fresh) {
 	move, n := sandbox.Move{From: "host"}, 0
 	update(t, open(t, fresh(t)), func(ctx context.Context, tx *store.Tx) error {
 		for _, state := range sandbox.Machine.States() {
-			for _, marks := range []sandbox.Transition{{}, {Idle: true}, {Move: move}, {Idle: true, Move: move}, {Cause: sandbox.CauseIdle, PausedBy: sandbox.CauseIdle, Loss: sandbox.LossDamage}} {
+			for _, marks := range []sandbox.Transition{{}, {Idle: true}, {Move: move}, {Idle: true, Move: move}, {Cause: sandbox.CauseIdle, PausedBy: sandbox.CauseIdle, Loss: sandbox.LossDamage}, {Loss: sandbox.LossCrash}} {
 				if marks.Idle && marks.Move == move && state != sandbox.Paused {
 					continue // a drain marks only a sandbox that is asleep
 				}

@@ -59,6 +59,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.StringVar(&r.OnTimeout, "on-timeout", "", "action when the idle timeout expires: kill or pause (default: a snapshot's, else kill)")
 	f.BoolVar(&r.AutoResume, "auto-resume", false, "resume the paused sandbox on traffic, and after its timeout also on commands, files and SSH")
 	f.DurationVar(&idle, "idle-pause", 0, "pause the sandbox after this long without use, such as 1s, and wake it at the next use; 0 means never (default: a snapshot's, else never)")
+	f.BoolVar(&r.Throwaway, "throwaway", false, "keep no files across a crash, which makes syncs free")
 	f.StringVar(&r.RequestID, "request-id", "", "idempotency key: repeating a request with the same ID returns the same sandboxes")
 	return c
 }

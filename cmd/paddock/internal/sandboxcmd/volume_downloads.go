@@ -55,7 +55,7 @@ A request with the status "refused" was not a download, and the recorded run did
 func readRecording(ctx context.Context, api *client.Client, template, volume string, tasks []string) ([]recordedDownload, error) {
 	name, version, _ := strings.Cut(volume, "@")
 	created, err := api.CreateSandbox(ctx, client.SandboxCreateRequest{
-		TemplateID: template, Timeout: new(client.Seconds(abandonedAfter)),
+		TemplateID: template, Timeout: new(client.Seconds(abandonedAfter)), Throwaway: true,
 		NamedVolumes: []client.NamedVolumeMount{{Name: name, Version: version, Path: recordingMount, ReadOnly: true}},
 		Network:      &client.NetworkConfig{AllowInternetAccess: new(false), AllowPublicTraffic: new(false)},
 	})

@@ -101,6 +101,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(), IdlePause: time.Duration(r.GetIdlePauseMs()) * time.Millisecond,
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,
 			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(), Tenant: r.GetTenant(), Terms: terms, PreloadKey: preloadKey, HostGuest: r.GetHostGuest(),
+			Throwaway: r.GetThrowaway(),
 		},
 		Status: journal.Status{Generation: r.GetGeneration(), Egress: policy, Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision(), AccessToken: r.GetAccessToken()},
 	})

@@ -45,6 +45,7 @@ type Spec struct {
 	Snapshot   string            `json:"snapshot,omitempty"`   // source snapshot, if any
 
 	IdlePause time.Duration `json:"idle_pause,omitempty"` // 0: never
+	Throwaway bool          `json:"throwaway,omitempty"`  // a crash ends it
 
 	PreferredUser string `json:"preferred_user,omitempty"` // replaces User, except for Command, if the image has it
 
@@ -87,6 +88,8 @@ type Status struct {
 	Box     string          `json:"box,omitempty"`     // see Entry.BoxID
 	Runtime string          `json:"runtime,omitempty"` // see Entry.RuntimeID
 	Network network.Network `json:"network"`
+	// Protected is set if the files of this generation outlast a crash: see runtime.Driver.Protect.
+	Protected bool `json:"protected,omitempty"`
 	// Released is set once Network is destroyed. Another sandbox may then have its address.
 	Released bool `json:"released,omitempty"`
 

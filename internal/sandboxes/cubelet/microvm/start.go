@@ -126,7 +126,7 @@ func (d *Driver) start(ctx context.Context, s runtime.Sandbox, run func(*start) 
 
 // boot starts a machine with an empty writable disk.
 func (st *start) boot(ctx context.Context, volumes []runtime.Disk) error {
-	f, err := mount.FormatLayer(ctx, st.record.Disk, st.sandbox.WritableBytes, bytesPerInode)
+	f, err := mount.FormatLayer(ctx, st.record.Disk, st.sandbox.WritableBytes, bytesPerInode, false)
 	if err == nil {
 		err = f.Close()
 	}

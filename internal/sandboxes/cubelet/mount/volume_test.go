@@ -28,7 +28,7 @@ func TestWritableImagesAvoidDirectIOWhereDataHasChecksums(t *testing.T) {
 			disk, at := filepath.Join(t.TempDir(), "disk"), filepath.Join(t.TempDir(), "mount")
 			service.MountDisk(t, disk, kind, 320<<20)
 			path := filepath.Join(disk, "image")
-			check(t, mount.AttachLayer(t.Context(), path, at, 16<<20))
+			check(t, mount.AttachLayer(t.Context(), path, at, 16<<20, false))
 			if usesDirectIO(t, at) {
 				t.Error("a writable layer has direct I/O")
 			}

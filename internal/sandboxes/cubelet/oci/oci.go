@@ -125,7 +125,7 @@ func (d *Driver) prepare(ctx context.Context, s runtime.Sandbox) error {
 
 // mountOverlay mounts a size-limited writable layer over the shared root file system.
 func (d *Driver) mountOverlay(ctx context.Context, t layout, s runtime.Sandbox) error {
-	if err := mount.AttachLayer(ctx, t.image(), t.layer(), s.WritableBytes); err != nil {
+	if err := mount.AttachLayer(ctx, t.image(), t.layer(), s.WritableBytes, !s.Throwaway); err != nil {
 		return fmt.Errorf("writable layer: %w", err)
 	}
 	if err := errors.Join(os.MkdirAll(t.upper(), 0o755), os.MkdirAll(t.work(), 0o700)); err != nil {

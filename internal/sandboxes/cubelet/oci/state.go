@@ -1,7 +1,6 @@
 package oci
 
 import (
-	"archive/tar"
 	"bytes"
 	"cmp"
 	"context"
@@ -219,7 +218,7 @@ func isFrozen(file, eventsFile string) (bool, error) {
 }
 
 // Diff implements runtime.Driver.
-func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err error) {
+func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) error {
 	s, ok, err := d.read(id)
 	if err != nil || !ok {
 		return errors.Join(err, fmt.Errorf("sandbox %s: the runtime has no such sandbox", id))
@@ -228,15 +227,10 @@ func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err er
 	if err != nil {
 		return err
 	}
-	out, err := os.OpenFile(filepath.Clean(path), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
+	if s.Config.ReadOnly { // a root that cannot be written has an empty layer
+		return layer.WriteEmpty(path)
 	}
-	defer func() { err = errors.Join(err, out.Close()) }()
-	if s.Config.ReadOnly {
-		return tar.NewWriter(out).Close() // a root that cannot be written has an empty layer
-	}
-	return layer.FromDirectory(ctx, layout{dir}.upper(), out, limit)
+	return layout{dir}.diff(ctx, path, limit)
 }
 
 const cgroupRoot = "/sys/fs/cgroup"

@@ -133,6 +133,9 @@ func (d *Driver) prepare(ctx context.Context, s runtime.Sandbox, version string)
 			return err
 		}
 	}
+	if err := d.keepContents(s); err != nil {
+		return err
+	}
 	f, err := os.OpenFile(archive(s), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

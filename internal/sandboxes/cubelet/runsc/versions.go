@@ -47,6 +47,7 @@ type Build struct {
 	packs       bool   // see packed.go and export.go
 	exactLayers bool   // it loads the sockets and holes of a layer
 	assigns     bool   // see standby.go
+	journal     bool   // see journal.go
 }
 
 // Describe runs binary to learn its version.
@@ -62,6 +63,7 @@ func Describe(binary string) Build {
 	return Build{
 		Version: strings.TrimPrefix(first, "runsc version "),
 		shares:  has("restores: shared"), packs: has("restores: packs"), exactLayers: has("layers: exact"), assigns: has("standby: assign"),
+		journal: has("layers: journal"),
 	}
 }
 

@@ -13,6 +13,12 @@ type Defaults struct{}
 // Kill does nothing.
 func (Defaults) Kill(context.Context, string) error { return nil }
 
+// Protect fails.
+func (Defaults) Protect(context.Context, Sandbox, bool) error { return errors.ErrUnsupported }
+
+// Remains finds none.
+func (Defaults) Remains(context.Context, Sandbox) (*Remains, error) { return nil, nil }
+
 // Checkpoint fails.
 func (Defaults) Checkpoint(context.Context, string, string, bool) error { return errors.ErrUnsupported }
 

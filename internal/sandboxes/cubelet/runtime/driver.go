@@ -33,6 +33,7 @@ type Driver interface {
 
 	fileSaver
 	memorySaver
+	protector
 	limiter
 	gpuUser
 }

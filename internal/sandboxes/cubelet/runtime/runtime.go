@@ -38,6 +38,9 @@ type Sandbox struct {
 	OpenFiles     uint64 // per-process limit; 0 selects the driver's default
 	Privileges    Privileges
 
+	// Throwaway says that Protect will not be called.
+	Throwaway bool
+
 	// TemporaryLayer lets the driver remove Layer as soon as it has read it.
 	TemporaryLayer bool
 

@@ -45,8 +45,7 @@ func (b Boxes) Install(box string, generation int64, snap *Snapshot) (savedstate
 // Prune removes every saved state of a box but the one named except. The autosave stays.
 func (b Boxes) Prune(box, except string) error { return savedstate.Prune(b.Journal.Path(box), except) }
 
-// A running sandbox's writable layer does not survive a power loss: gVisor keeps the directory tree
-// in memory. An autosave is a copy of the layer, from which recovery makes a paused sandbox.
+// An autosave is a copy of a running sandbox's writable layer, from which recovery makes a paused sandbox.
 
 // autosaveName starts the names of all autosaves and their drafts.
 const autosaveName = "autosave"
@@ -106,7 +105,7 @@ func (b Boxes) linkAutosave(box, files string) error {
 
 // SeedAutosave makes the saved state that a sandbox starts from its first autosave.
 func (b Boxes) SeedAutosave(box string, from *Source) error {
-	if !b.Autosaves || from == nil || from.Cached || from.NoLayer {
+	if from == nil || from.Cached || from.NoLayer {
 		return nil
 	}
 	return b.linkAutosave(box, from.LayerPath())

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -74,7 +75,7 @@ func TestRecoveryChoosesTheNewestFiles(t *testing.T) {
 			for _, dir := range tc.dirs {
 				save(t, filepath.Join(b.Journal.Path(e.ID), dir), dir)
 			}
-			check(t, b.RecoverAutosave(t.Context(), &e, "while its host was down"))
+			check(t, b.RecoverAutosave(t.Context(), &e, "exited", time.Time{}))
 			b.RecoverTransition(&e)
 			if paused := tc.want != ""; paused != (e.Phase == journal.Paused) || paused != (e.Saved != nil) {
 				t.Fatalf("phase %q, saved state %+v", e.Phase, e.Saved)

@@ -12,7 +12,7 @@ import (
 )
 
 // Origin returns the directory with links to the packed state from which a running sandbox reads its
-// unchanged pages. It is not synced, because it is useless once the sandbox has ended with its host.
+// unchanged pages.
 func (b Boxes) Origin(box string) string {
 	return filepath.Join(b.Journal.Path(box), savedstate.OriginDir)
 }

@@ -14,12 +14,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
-// RecoverAutosave turns a sandbox that has died into a paused one, if it has an autosave. when completes
-// "ended" in the logs. After a failure, releasing the sandbox would delete the autosave.
-func (b Boxes) RecoverAutosave(ctx context.Context, e *journal.Entry, when string) error {
-	if e.Saved != nil || e.Kernel.PID == 0 || !e.EndedAt.IsZero() || e.Kernel.Alive() {
+// RecoverAutosave turns a sandbox that has died into a paused one, if it has an autosave. Its reason has the cause, and the
+// time of the files, which is the autosave's if at is zero. After a failure, releasing the sandbox would delete the autosave.
+func (b Boxes) RecoverAutosave(ctx context.Context, e *journal.Entry, cause string, at time.Time) error {
+	if e.Saved != nil || e.Throwaway || e.Kernel.PID == 0 || !e.EndedAt.IsZero() || e.Kernel.Alive() {
 		return nil
 	}
 	if err := b.salvageResume(*e); err != nil {
@@ -46,12 +47,12 @@ func (b Boxes) RecoverAutosave(ctx context.Context, e *journal.Entry, when strin
 		return err
 	}
 	e.Phase, e.Saved = cmp.Or(e.Phase, journal.Paused), &saved // RecoverTransition fails an interrupted transition
+	e.Reason = sandbox.CrashNote(cause, cmp.Or(at, savedstate.LayerTime(from)))
 	if err := b.Journal.Put(*e); err != nil {
 		return err
 	}
-	at := savedstate.LayerTime(from).UTC().Format(time.RFC3339)
-	b.Log.WarnContext(ctx, "a sandbox ended "+when+", and is paused with its last autosave", slog.String("sandbox_id", e.ID), slog.String("saved_at", at))
-	Note(filepath.Join(dir, "log"), "the sandbox ended "+when+"; its files are those of "+at)
+	b.Log.WarnContext(ctx, "a sandbox has crashed, and is paused", slog.String("sandbox_id", e.ID), slog.String("reason", e.Reason))
+	Note(filepath.Join(dir, "log"), e.Reason)
 	return nil
 }
 

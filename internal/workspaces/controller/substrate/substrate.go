@@ -129,9 +129,9 @@ func (s *Substrate) createRequest(r Request) (client.SandboxCreateRequest, error
 	memory := cmp.Or(r.Spec.GetMemoryBytes(), int64(s.Defaults.MemoryMiB)<<20)
 	request := client.SandboxCreateRequest{
 		RequestID: r.EffectID, TemplateID: s.template(r), Namespace: r.Spec.GetTenantId(),
-		Timeout: new(int64(-1)),
-		Secure:  new(true), // otherwise the agent could call the guest and become root
-		Labels:  map[string]string{LabelEffect: r.EffectID, LabelWorkspace: r.WorkspaceID},
+		Timeout: new(int64(-1)), Throwaway: true, // the controller replaces a sandbox that has crashed
+		Secure: new(true), // otherwise the agent could call the guest and become root
+		Labels: map[string]string{LabelEffect: r.EffectID, LabelWorkspace: r.WorkspaceID},
 		Containers: []client.Container{{Resources: &client.ResourceSpec{
 			CPU: strconv.FormatInt(cpu, 10) + "m", Mem: strconv.FormatInt(kibibytes(memory), 10) + "Ki",
 			DefaultCPU: r.Spec.GetCpuMillis() == 0, DefaultMem: r.Spec.GetMemoryBytes() == 0,

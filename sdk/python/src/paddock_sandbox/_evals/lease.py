@@ -130,6 +130,7 @@ class Lease:
                 disk=f"{disk}Mi",
                 shm=shm,
                 timeout=_TIMEOUT,
+                throwaway=True,
                 gpu=gpus.count if gpus else None,
                 gpu_types=gpus.types if gpus else None,
                 idle_pause=(gpus and gpus.idle_pause) or math.inf,
