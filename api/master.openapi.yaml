@@ -10230,7 +10230,7 @@ components:
           description: "Set while its host sends no heartbeats. `status` is then the last known state: the sandbox may still run, and continues if the host returns."
           type: boolean
         phase:
-          description: "Refines `status` with why the sandbox has it: starting, running, rolling_back, idling, idle, idle_moving, waking, moving, pausing, paused, timed_out, damaged, stored, resuming, terminating or terminated. Later releases may add values."
+          description: "Refines `status` with why the sandbox has it: starting, running, rolling_back, idling, idle, idle_moving, waking, moving, pausing, paused, timed_out, crashed, damaged, stored, resuming, terminating or terminated. Later releases may add values."
           type: string
         moving:
           description: Set while a drain has paused the sandbox to resume it on another host.
@@ -10408,7 +10408,7 @@ components:
           type: integer
           format: int64
         throwaway:
-          description: Says that `timeout` only removes the sandbox if its client has abandoned it. Copies do not inherit such a timeout.
+          description: "Says that the sandbox's files need not last: a sync does nothing, and a crash ends the sandbox. Copies inherit neither that nor its `timeout`."
           type: boolean
         no_inherit:
           description: "Lists settings that are not taken from the snapshot, since a false or empty field counts as unset: auto_resume, distribution_scope, allowOut, denyOut, no_new_privs, readonly_rootfs, capabilities or volume_mounts."
@@ -10545,7 +10545,7 @@ components:
           type: integer
           format: int64
         throwaway:
-          description: Says that `timeout` only removes the sandbox if its client has abandoned it. Copies do not inherit such a timeout.
+          description: "Says that the sandbox's files need not last: a sync does nothing, and a crash ends the sandbox. Copies inherit neither that nor its `timeout`."
           type: boolean
         no_inherit:
           description: "Lists settings that are not taken from the snapshot, since a false or empty field counts as unset: auto_resume, distribution_scope, allowOut, denyOut, no_new_privs, readonly_rootfs, capabilities or volume_mounts."

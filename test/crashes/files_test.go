@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/testkit"
 )
@@ -20,6 +22,8 @@ func TestFilesSurviveACrash(t *testing.T) {
 		})
 	}
 	r.run("what its user sees", checkReport)
+	r.run("calls right after it", checkImpatientCalls)
+	r.run("reuse", checkReuse)
 	r.run("a deleting timeout", checkTimeout)
 	r.run("a read-only root", func(r rig) { r.create("--read-only").crash() })
 	r.run("freed pages", checkFreedPages)
@@ -98,11 +102,35 @@ func checkReport(r rig) {
 	if result := s.Try("sandbox", "exec", s.id, "--", "sync"); !strings.Contains(result.Stderr, reason) || !strings.Contains(result.Stderr, "sandbox resume") {
 		r.t.Errorf("the next command: %+v", result)
 	}
+	if _, err := s.Master.ResumeSandbox(r.t.Context(), client.ResumeRequest{SandboxID: s.id, Reason: roleapi.ReasonTraffic}); err == nil {
+		r.t.Error("traffic has resumed it")
+	}
 	if events := s.Must("events", s.id, "-o", "json"); !strings.Contains(events, at) {
 		r.t.Errorf("no event has the time of the files:\n%s", events)
 	}
 	if result := s.Try("sandbox", "resume", s.id); result.Code != 0 || !strings.Contains(result.Stderr, reason) {
 		r.t.Errorf("the resume: %+v", result)
+	}
+}
+
+// The host is still saving the files when these calls arrive.
+func checkImpatientCalls(r rig) {
+	s := r.create()
+	s.shell("dd if=/dev/urandom of=large bs=1M count=100; sync")
+	want := s.list()
+	s.kill()
+	if status := s.info().Status; status == client.SandboxTerminated {
+		r.t.Fatalf("it is %s", status)
+	}
+	if s.do("resume"); s.list() != want {
+		r.t.Error("the files have changed")
+	}
+}
+
+func checkReuse(r rig) {
+	r.create("--name", "scratch", "--throwaway")
+	if result := r.Try("sandbox", "create", "box", "--name", "scratch", "--reuse"); !strings.Contains(result.Stderr, "throwaway") {
+		r.t.Errorf("a throwaway sandbox for work that must last: %+v", result)
 	}
 }
 

@@ -32,7 +32,7 @@ func writeScript(value int64) string {
 	return fmt.Sprintf(`for f in /root/value /data/value; do
 	[ -d ${f%%/*} ] || continue
 	v=0; [ ! -e $f ] || read v <$f
-	[ $v -ge %[1]d ] || { echo %[1]d >$f.%[1]d; mv $f.%[1]d $f; }
+	[ $v -ge %[1]d ] || { echo %[1]d >$f.%[1]d; mv $f.%[1]d $f; sync; }
 done`, value)
 }
 

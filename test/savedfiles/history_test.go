@@ -36,7 +36,7 @@ type snapshot struct {
 func startHistory(t *testing.T) *history {
 	c := cluster.Start(t, cluster.Options{Roles: cluster.SandboxRoles, Dir: hostdisk.ClusterDir(t), Env: []string{"PADDOCK_WARM_MAX_PER_TEMPLATE=0"}})
 	h := &history{rig: rig{c, t}, disk: hostdisk.Of(t, c), random: rand.New(rand.NewPCG(tier.Seed(t), 0))}
-	h.AddTemplate("base", service.BusyboxImage(t, c.Registry, "sh", "cat", "chmod", "head", "ln", "rm", "dd"), "--writable-layer-size", "256Mi")
+	h.AddTemplate("base", service.BusyboxImage(t, c.Registry, "sh", "cat", "chmod", "head", "ln", "rm", "dd", "sync"), "--writable-layer-size", "256Mi")
 	id := h.run("sandbox", "create", "base")
 	h.run("sandbox", "cp", runtimetest.Build(t, "test/savedfiles/filetree"), id+":/filetree")
 	h.shell(id, "chmod 755 /filetree && /filetree change 1 500 && echo outdated >/victim")
@@ -170,7 +170,7 @@ func (h *history) fullDisk(save func() error) func() {
 	}
 }
 
-// losePowerInAutosave kills the cubelet and the sandbox during an autosave. The previous one must remain.
+// losePowerInAutosave kills the cubelet and the sandbox during an autosave. The synced files must remain.
 func (h *history) losePowerInAutosave() {
 	const often = "PADDOCK_AUTOSAVE_INTERVAL=3s"
 	began := time.Now()
@@ -179,14 +179,13 @@ func (h *history) losePowerInAutosave() {
 	h.awaitAutosave(dir, began)
 	h.Spawn("cubelet", "cubelet", "PADDOCK_AUTOSAVE_INTERVAL=1000h")
 	h.reconcile("an autosave")
-	saved := h.want
 	h.change()
+	h.shell(h.id, "sync")
 	cubelet := h.Spawn("cubelet", "cubelet", often, fail.Variable+"=cubelet.save.pages=crash")
 	h.Eventually("the crash in an autosave", func() bool { return !cubelet.Running() })
 	h.Check(record.Kernel.Kill())
 	h.Eventually("the sandbox's end", func() bool { return !record.Kernel.Alive() })
 	h.Spawn("cubelet", "cubelet")
 	h.awaitPaused()
-	h.want = saved
 	h.reconcile("a loss of power during an autosave")
 }

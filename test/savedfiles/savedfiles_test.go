@@ -40,7 +40,7 @@ func TestRandomFilesOnMicroVM(t *testing.T) {
 
 func randomFiles(t *testing.T, seeds int, drivers ...string) {
 	c := start(t)
-	image := service.BusyboxImage(t, c.Registry, "sh", "cat", "chmod")
+	image := service.BusyboxImage(t, c.Registry, "sh", "cat", "chmod", "sync")
 	for n := range uint64(seeds) {
 		seed := tier.Seed(t) + n
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

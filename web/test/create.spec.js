@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { notified, spec, unique } from './harness.js';
+import { spec, unique } from './harness.js';
 
 const button = (scope, name) => scope.getByRole('button', { name, exact: true });
 
@@ -32,7 +32,10 @@ spec('create a sandbox with a size, a volume and a secret', async ({ page, open,
 
   await dialog.getByLabel('Memory').fill('192Mi');
   await button(dialog, 'Create').click();
-  await notified(page, 'Created with a warning'); // the template sets the CPUs
+  await dialog.getByRole('alert').getByText('the template or snapshot sets').first().waitFor();
+  await dialog.getByLabel('CPUs').fill('');
+  await button(dialog, 'Create').click();
+  await dialog.waitFor({ state: 'hidden' });
   const [{ sandbox_id: id }] = (await api('GET', `/cube/sandbox/list?template_id=${name}`)).data;
   const { sandbox } = await api('GET', `/cube/sandbox/info?sandbox_id=${id}`);
   const { milli_cpu, mem_bytes, disk_bytes } = sandbox;

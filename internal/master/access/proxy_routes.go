@@ -52,7 +52,8 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi
 		route = roleapi.Route{
 			SandboxID: string(s.ID), Status: roleapi.SandboxStatus.WireName(s.State), Reason: s.Reason,
 			Generation: int64(s.Lifecycle.Generation), HostID: string(s.HostID), SandboxIP: s.IP,
-			AutoResume: s.Lifecycle.AutoResume || s.Moving() || s.WakesOnUse(), // The proxy then delays requests until the sandbox runs.
+			// The proxy then delays requests until the sandbox runs.
+			AutoResume: s.Lifecycle.AutoResume && s.Loss() != sandbox.LossCrash || s.Moving() || s.WakesOnUse(),
 		}
 		route.IdlePause = s.Options.IdlePauseMS > 0
 		if route.IdlePause && s.State == sandbox.Running {

@@ -123,6 +123,7 @@ func (h holder) difference(req client.SandboxCreateRequest) (string, error) {
 		{"its network policy", sameEgress},
 		{"its injection rules", h.hasInjections(stated)},
 		{"its timeout, which deletes it", !mustLast || l.OnTimeout == sandbox.Pause || l.Timeout == 0},
+		{"being throwaway", req.Throwaway || !h.request.Throwaway},
 		{"allowPublicTraffic", stated.AllowPublicTraffic == nil || *stated.AllowPublicTraffic == (l.TrafficToken == "")},
 		{"maskRequestHost", stated.MaskRequestHost == "" || stated.MaskRequestHost == has.MaskRequestHost},
 		{"its name servers", container(req).DNS == nil || reflect.DeepEqual(container(req).DNS, container(h.request).DNS)},

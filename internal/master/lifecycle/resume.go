@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -162,18 +163,29 @@ func (r *resumer) finish(ctx context.Context) error {
 	return nil
 }
 
+// maxSalvageWait bounds the wait for a host that is saving the files of a crashed sandbox.
+const maxSalvageWait = time.Minute
+
 // noticeStop asks the host whether a running sandbox has crashed or has been paused there. If so, it records that
 // without waiting for the reconciler, and returns true.
-func (svc *Service) noticeStop(ctx context.Context, s sandbox.Sandbox) bool {
-	asking, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	resp, err := hostconn.CallByID(asking, svc.Hosts, s.HostID,
-		hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
-	reported := resp.GetSandbox()
-	pausedByHost := reported.GetState() == hostpb.SandboxState_SANDBOX_STATE_PAUSED &&
-		reported.GetGeneration() == int64(s.Lifecycle.Generation)
-	return err == nil && (pausedByHost || sandbox.HostNote(reported.GetReason()).Loss() == sandbox.LossCrash) &&
-		svc.ReconcileSandbox(ctx, s, reported, time.Now()) == nil
+func (svc *Service) noticeStop(ctx context.Context, s sandbox.Sandbox) (bool, error) {
+	for began, delays := time.Now(), backoff.New(10*time.Millisecond, 500*time.Millisecond); ; {
+		asking, cancel := context.WithTimeout(ctx, time.Second)
+		resp, err := hostconn.CallByID(asking, svc.Hosts, s.HostID,
+			hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
+		cancel()
+		reported := resp.GetSandbox()
+		byHost := func(state hostpb.SandboxState) bool {
+			return reported.GetState() == state && reported.GetGeneration() == int64(s.Lifecycle.Generation)
+		}
+		if !byHost(hostpb.SandboxState_SANDBOX_STATE_PAUSING) {
+			stopped := byHost(hostpb.SandboxState_SANDBOX_STATE_PAUSED) || sandbox.HostNote(reported.GetReason()).Loss() == sandbox.LossCrash
+			return err == nil && stopped && svc.ReconcileSandbox(ctx, s, reported, time.Now()) == nil, nil
+		}
+		if time.Since(began) > maxSalvageWait || delays.Wait(ctx) != nil {
+			return false, fault.New(fault.SandboxNotReady, "sandbox %s has stopped, and its host is still saving it: %s", s.ID, reported.GetReason())
+		}
+	}
 }
 
 // checkHostResponds returns an error unless the host of a running sandbox responds. Without it, a request for the

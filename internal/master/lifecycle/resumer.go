@@ -88,7 +88,8 @@ func (r *resumer) run(ctx context.Context) error {
 			}
 		case sandbox.StepConfirm:
 			r.Confirmed = true
-			if r.svc.noticeStop(ctx, r.row) {
+			var stopped bool
+			if stopped, err = r.svc.noticeStop(ctx, r.row); stopped {
 				err = r.read(ctx)
 			}
 		case sandbox.StepKeepAwake:

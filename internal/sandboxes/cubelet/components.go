@@ -46,6 +46,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	}}.Run)
 	start(c.cache.monitor.Run)
 	start(func(ctx context.Context) { periodic.Run(ctx, unstallInterval, c.unstall) })
+	start(func(ctx context.Context) { periodic.Run(ctx, flushInterval, c.flushLayers) })
 	start(jobs.CacheTrimmer{Exceeded: c.cache.exceeded, EvictOne: func(ctx context.Context) bool { return c.cache.reclaim(ctx, 0) }}.Run)
 	start(jobs.Autosaver{Interval: cfg.AutosaveInterval, Log: c.log, Sandboxes: c.jobSandboxes}.Run)
 	if cfg.Warm.MaxPerTemplate != 0 {

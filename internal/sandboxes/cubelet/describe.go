@@ -86,7 +86,9 @@ func (s *Runner) Inspect(ctx context.Context) *hostpb.Sandbox {
 		m.Reason = s.reason
 	} else if !s.status.Kernel.Alive() {
 		m.State = protoStates[exited]
-		_, m.Reason = exitCause(s, s.size().MemBytes)
+		if _, m.Reason = exitCause(s, s.size().MemBytes); !s.spec.Throwaway { // The master would delete it.
+			m.State, m.Reason = protoStates[pausing], crashCause(m.Reason)
+		}
 	}
 	return m
 }

@@ -53,6 +53,7 @@ type environment struct {
 	gate     startGate
 
 	verifying sync.Mutex // lets one background verification read at a time
+	salvaging sync.Mutex // bounds the memory for the journals of crashed sandboxes; it is taken before opMu
 
 	baseCtx      context.Context // parent of background work; canceled at shutdown
 	wg           sync.WaitGroup  // tracks all background goroutines

@@ -30,7 +30,7 @@ func TestEveryFieldIsClassifiedForPoolsAndCheckpoints(t *testing.T) {
 		"Resources.MilliCPU": program, "Resources.MemBytes": program, "Resources.DiskBytes": program, "Resources.Slots": program,
 		"Shm": program, "Envs": program, "Command": program, "WorkingDir": program, "User": program,
 		"Probe": program, "Resolver": program, "Tenant": program, "PreloadKey": program,
-		"ID": late, "Hostname": late, "Metadata": late, "CreatedAt": late, "PreferredUser": late, "Terms": late, "Secrets": late, "Record": late, "IdlePause": late,
+		"ID": late, "Hostname": late, "Metadata": late, "CreatedAt": late, "PreferredUser": late, "Terms": late, "Secrets": late, "Record": late, "IdlePause": late, "Throwaway": late,
 		"Privileges": cold, "HostMounts": cold, "Volumes": cold, "ReadOnlyVolumes": cold, "Downloads": cold, "Resources.GPUs": cold,
 		"Standby":  {separates, applied},
 		"Snapshot": {applied, excludes}, // a standby can restore any

@@ -167,7 +167,10 @@ func TestADamagedImageIsNeverUsed(t *testing.T) {
 	if got, _ := f.run(&hostpb.ExecStart{SandboxId: reader, Command: []string{"probe", "change-heap", "0"}}, nil); got.out != "" { // it ends with the sandbox
 		t.Errorf("the damaged heap was read: %+v", got)
 	}
-	f.awaitExit(reader, "memory_image_damaged: ")
+	testkit.Eventually(t, "the reader is paused", func() bool { return f.state(reader) == isPaused })
+	if s, err := f.get(reader); err != nil || !strings.HasPrefix(s.GetReason(), "memory_image_damaged: ") {
+		t.Errorf("the reader is %v: %v", s, err)
+	}
 	wantFault(t, "a later clone", f.createError(tenantRequest("a", snapshot)), fault.MemoryImageDamaged)
 	if err := f.pause(saver, 2, true); !errors.Is(err, fault.MemoryImageDamaged) {
 		t.Errorf("the pause of a clone returned %v", err)

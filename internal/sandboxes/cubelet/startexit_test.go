@@ -91,13 +91,15 @@ func TestStartExitOfAGuestWithOnlyEnvdRoutes(t *testing.T) {
 func TestDeadKernelIsNotReportedAsRunning(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).open().withImage()
-	id := f.create(request()).GetSandboxId()
-	restore := f.cube.HideKernel(id)
-	s, err := f.get(id)
-	restore()
-	check(t, err)
-	if s.GetState() != isExited || s.GetReason() == "" {
-		t.Errorf("state %s, reason %q", s.GetState(), s.GetReason())
+	for r, want := range map[*hostpb.CreateSandboxRequest]hostpb.SandboxState{throwaway(): isExited, request(): hostpb.SandboxState_SANDBOX_STATE_PAUSING} {
+		id := f.create(r).GetSandboxId()
+		restore := f.cube.HideKernel(id)
+		s, err := f.get(id)
+		restore()
+		check(t, err)
+		if s.GetState() != want || s.GetReason() == "" {
+			t.Errorf("state %s, want %s; reason %q", s.GetState(), want, s.GetReason())
+		}
+		f.delete(id)
 	}
-	f.delete(id)
 }

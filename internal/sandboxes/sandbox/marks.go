@@ -117,8 +117,10 @@ func (s *Sandbox) Evict() {
 
 // Reinstalled records that a host has installed the sandbox's durable copy, which has none of its earlier damage.
 func (s *Sandbox) Reinstalled() {
-	s.Reason = ""
-	s.Lifecycle.Pending.Loss = LossNone
+	if s.Loss() != LossCrash { // The copy has the files from after the crash.
+		s.Reason = ""
+		s.Lifecycle.Pending.Loss = LossNone
+	}
 	s.Lifecycle.Pending.Evicted = false
 }
 

@@ -13,7 +13,7 @@ import (
 func everyRow() (rows []sandbox.Sandbox) {
 	for _, state := range sandbox.Machine.States() {
 		for _, by := range []sandbox.Cause{"", sandbox.CauseRequest, sandbox.CauseIdle, sandbox.CauseTimeout, sandbox.CauseDrain, sandbox.CauseHost} {
-			for bits := range 1 << 5 {
+			for bits := range 1 << 6 {
 				s := sandbox.Sandbox{State: state}
 				t := &s.Lifecycle.Pending
 				t.Cause, t.PausedBy, t.Idle, s.Lifecycle.AutoResume = by, by, bits&1 != 0, bits&2 != 0
@@ -22,6 +22,9 @@ func everyRow() (rows []sandbox.Sandbox) {
 				}
 				if bits&8 != 0 {
 					t.Loss = sandbox.LossDamage
+				}
+				if bits&32 != 0 && !t.Idle && t.Move.From == "" {
+					t.Loss = sandbox.LossCrash
 				}
 				if bits&16 != 0 {
 					s.HostID = "b"

@@ -41,6 +41,8 @@ func (r Result) explain(t Transition) (string, Loss) {
 		return what + ": " + r.Err.Error(), LossDamage
 	case r.On == OnResumeFailed && r.Err != nil && t.Loss.IsDamage():
 		return what + ": " + r.Err.Error(), LossDamage // A full host has not repaired it.
+	case r.On == OnResumeFailed && r.Err != nil && t.Loss == LossCrash:
+		return what + " after a crash: " + r.Err.Error(), LossCrash
 	case failed && r.Err != nil:
 		return what + ": " + r.Err.Error(), LossNone
 	case r.On == OnPaused && errors.Is(r.Err, fault.MemoryImageDamaged):
@@ -77,7 +79,9 @@ func (s *Sandbox) applyPaused(r Result, t Transition, now time.Time) {
 	s.IP = ""
 	l.SavedBytes = r.SavedBytes
 	l.WithMemory = r.WithMemory
-	next.Move = t.Move
+	if next.Loss != LossCrash { // A drain must not start its programs again.
+		next.Move = t.Move
+	}
 	next.PausedBy = t.PausedBy
 	switch {
 	case r.On == OnPaused && next.Loss != LossNone, t.Idle && !r.WithMemory:

@@ -109,7 +109,8 @@ func (c Call) Wakes(s Sandbox) bool {
 
 // insists reports whether the call resumes s even if that is no wake-up.
 func (c Call) insists(s Sandbox) bool {
-	return c.Purpose == ForResume || c.Purpose == ForTraffic && s.Lifecycle.AutoResume || c.Purpose == ForDrain && s.PausedForMove()
+	return c.Purpose == ForResume || c.Purpose == ForTraffic && s.Lifecycle.AutoResume && s.Loss() != LossCrash ||
+		c.Purpose == ForDrain && s.PausedForMove()
 }
 
 // Cause returns the cause with which the call resumes s.

@@ -42,7 +42,7 @@ func extendExpiries[ID ~string](
 	for batch := range slices.Chunk(ids, maxIDs) {
 		in, args := store.In(store.Strings(batch))
 		n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET expires_us = ? + timeout_us
-			WHERE id`+in+` AND (state = ? OR `+isIdle+`)
+			WHERE id`+in+` AND (state = ? OR `+isIdle+` OR state = 'paused' AND `+hasCrashed+`)
 			AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline(tx)+and,
 			slices.Concat([]any{used.UnixMicro()}, args, []any{string(sandbox.Running), used.UnixMicro()}, andArgs)...)
 		extended += n

@@ -295,7 +295,7 @@ func TestRestoreAfterPowerLoss(t *testing.T) {
 	backup := c.backUp()
 	c.Must("sandbox", "resume", id)
 	c.Master.Kill()
-	c.whileOff("true")
+	c.whileOff("rm -r $0/cubelet/sandboxes/*/runtime $0/cubelet/sandboxes/*/origin") // It keeps no files.
 	c.restore(backup)
 	c.Eventually("the loss of the sandbox", func() error {
 		s, err := c.API.GetSandbox(t.Context(), id)

@@ -116,10 +116,10 @@ func describeStop(r cubelet.StopReport, inContainer bool) (text string) {
 		text += fmt.Sprintf("Deleted %s with all files, because cubelet.on_stop is kill.\n", sandboxCount(r.Deleted, "running"))
 	}
 	if r.Running > 0 && inContainer {
-		text += fmt.Sprintf("Lost %s: only paused sandboxes outlive the container.\n", sandboxCount(r.Running, "running"))
+		text += fmt.Sprintf("Lost the programs of %s: only paused sandboxes keep their memory when the container ends.\n", sandboxCount(r.Running, "running"))
 	} else if r.Running > 0 {
 		text += fmt.Sprintf("Kept %s: files and processes stay, and the next start adopts them.\n"+
-			"To free the machine, start again and run `paddock sandbox delete`. Only paused sandboxes survive a reboot.\n", sandboxCount(r.Running, "running"))
+			"To free the machine, start again and run `paddock sandbox delete`. Only paused sandboxes keep their memory in a reboot.\n", sandboxCount(r.Running, "running"))
 	}
 	if r.Paused > 0 {
 		text += fmt.Sprintf("Kept %s on disk.\n", sandboxCount(r.Paused, "paused"))

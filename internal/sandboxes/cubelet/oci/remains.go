@@ -16,7 +16,15 @@ import (
 
 // Protect implements runtime.Driver. The layer's own journal does the rest.
 func (d *Driver) Protect(_ context.Context, s runtime.Sandbox, now bool) error {
-	if !now || s.Privileges.ReadOnlyRoot {
+	if !now {
+		return nil
+	}
+	return d.Flush(s)
+}
+
+// Flush implements runtime.Driver. Without it, a write would wait first in the layer's cache, and then in that of its image.
+func (d *Driver) Flush(s runtime.Sandbox) error {
+	if s.Privileges.ReadOnlyRoot {
 		return nil
 	}
 	dir, err := os.Open(layout{s.Dir}.layer())

@@ -122,7 +122,7 @@ func (w *walk) addRuns(spans []span) {
 				r.Length = packed.Offset - at
 			}
 			at += r.Length
-			d.require(at <= end && (r.Offset|r.Length)%PageSize == 0)
+			d.require(at <= end && (r.Offset|r.Length)%PageSize == 0 && at <= maxPages*PageSize/2)
 			w.runs = append(w.runs, r)
 		}
 	}

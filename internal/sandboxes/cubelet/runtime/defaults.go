@@ -16,6 +16,9 @@ func (Defaults) Kill(context.Context, string) error { return nil }
 // Protect fails.
 func (Defaults) Protect(context.Context, Sandbox, bool) error { return errors.ErrUnsupported }
 
+// Flush does nothing.
+func (Defaults) Flush(Sandbox) error { return nil }
+
 // Remains finds none.
 func (Defaults) Remains(context.Context, Sandbox) (*Remains, error) { return nil, nil }
 

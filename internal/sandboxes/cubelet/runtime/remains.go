@@ -10,6 +10,8 @@ type protector interface {
 	// Protect makes each later sync in s durable, and all other changes within 35 seconds. With now, the present files are
 	// durable when it returns. It fails with errors.ErrUnsupported if the runtime of s cannot do that.
 	Protect(ctx context.Context, s Sandbox, now bool) error
+	// Flush must be called every 20 seconds for a protected sandbox.
+	Flush(s Sandbox) error
 	// Remains returns what a protected sandbox has left in its directory. It has ended, and is not yet deleted.
 	// The result is nil if it ended before any change was durable. Unusable remains give fault.MemoryImageDamaged.
 	Remains(ctx context.Context, s Sandbox) (*Remains, error)

@@ -39,7 +39,7 @@ func (b Boxes) Salvage(ctx context.Context, e journal.Entry, driver runtime.Driv
 				return r.At, nil
 			}
 		}
-		if errors.Is(err, fault.MemoryImageDamaged) || errors.Is(err, fault.ArchiveRefused) {
+		if !errors.Is(err, fault.DiskFull) && (errors.Is(err, fault.MemoryImageDamaged) || errors.Is(err, fault.ArchiveRefused)) {
 			b.Log.ErrorContext(ctx, "the writable layer of a crashed sandbox is unusable", slog.String("sandbox_id", e.ID), slog.String("error", err.Error()))
 		} else if err != nil {
 			return time.Time{}, err

@@ -71,6 +71,7 @@ class Client:
         on_timeout: Literal["kill", "pause"] | None = None,
         auto_resume: bool = False,
         idle_pause: float | None = None,
+        throwaway: bool = False,
         env: Environment | None = None,
         labels: Mapping[str, str] | None = None,
         ports: Sequence[int] | None = None,
@@ -91,7 +92,7 @@ class Client:
 
         `wait` is how long to queue for room, and for an image's first build. `reuse` returns the sandbox that has `name`,
         if there is one and it has the policy, privileges and volumes that you state. `timeout` ends the sandbox after that
-        long without use, and `idle_pause` pauses it until its next use.
+        long without use, and `idle_pause` pauses it until its next use. A `throwaway` sandbox loses its files in a crash.
         `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
         `gpu` is a number of whole NVIDIA cards, and `gpu_types` lists the acceptable models, such as "H100".
@@ -124,6 +125,7 @@ class Client:
                     on_timeout=on_timeout,
                     auto_resume=auto_resume,
                     idle_pause=idle_pause,
+                    throwaway=throwaway,
                     env=env,
                     labels=labels,
                     ports=ports,

@@ -800,7 +800,7 @@ class SandboxInfo:
     host returns. """
     phase: str = ""
     """Refines `status` with why the sandbox has it: starting, running, rolling_back, idling, idle, idle_moving, waking, moving, pausing,
-    paused, timed_out, damaged, stored, resuming, terminating or terminated. Later releases may add values. """
+    paused, timed_out, crashed, damaged, stored, resuming, terminating or terminated. Later releases may add values. """
     moving: bool = False
     """Set while a drain has paused the sandbox to resume it on another host. """
     evicted: bool = False
