@@ -71,6 +71,7 @@ var families = []family{
 	{"containerd", gVisor, measureContainerd},
 	{"work", gVisor, onUp(measureWork)},
 	{"projects", gVisor, onUp(measureProjects)},
+	{"crashes", gVisor, onUp(measureCrashes)},
 	{"drivers", onRequest, measureDrivers},
 	{"fork", gVisor, measureFork},
 	{"share", withMemory, onUp(measureShare)},
@@ -98,7 +99,7 @@ func run(ctx context.Context) error {
 	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
 	flag.StringVar(&o.bin, "bin", cmp.Or(os.Getenv("PADDOCK_BIN"), "bin"), "directory of the paddock, paddock-guest and runsc to measure; also PADDOCK_BIN")
 	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work, project, projects, saves, scattered: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
-	flag.StringVar(&o.work, "work", "", "work, drivers, clonework: kinds of work, with commas (default all)")
+	flag.StringVar(&o.work, "work", "", "work, crashes, drivers, clonework: kinds of work, with commas (default all)")
 	flag.StringVar(&o.project, "project", "", "projects: node or python (default both)")
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; many families need runsc")
 	flag.StringVar(&o.accel, "accel", "tcg", "accelerator of microVMs: kvm, or tcg for emulation")
