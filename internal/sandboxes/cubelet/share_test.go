@@ -171,6 +171,7 @@ func TestADamagedImageIsNeverUsed(t *testing.T) {
 	if s, err := f.get(reader); err != nil || !strings.HasPrefix(s.GetReason(), "memory_image_damaged: ") {
 		t.Errorf("the reader is %v: %v", s, err)
 	}
+	f.delete(reader)
 	wantFault(t, "a later clone", f.createError(tenantRequest("a", snapshot)), fault.MemoryImageDamaged)
 	if err := f.pause(saver, 2, true); !errors.Is(err, fault.MemoryImageDamaged) {
 		t.Errorf("the pause of a clone returned %v", err)
