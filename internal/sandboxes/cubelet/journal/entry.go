@@ -157,7 +157,8 @@ func (e Entry) GenerationID() string { return fmt.Sprintf("%s.%d", e.ID, e.Gener
 func (e Entry) Portable() Entry {
 	e.Box, e.Network, e.Released, e.Kernel, e.Steps = "", network.Network{}, true, runtime.Process{}, nil
 	e.Phase, e.Failed, e.Installed, e.HostGuest, e.Guest, e.Runtime = Paused, nil, "", false, "", ""
-	e.Cards, e.GPU = nil, ""
+	e.Cards, e.GPU, e.Protected = nil, "", false
+	e.Throwaway = false // A host of 0.6.0 would refuse the field.
 	return e
 }
 
