@@ -10,6 +10,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
@@ -112,11 +113,11 @@ func eachRecord(ctx context.Context, log io.ReaderAt, limit int64, visit func(in
 		if frame.Reset(); err == nil {
 			_, err = io.CopyN(&frame, in, min(length, limit))
 		}
-		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-			return err
+		if err != nil {
+			return ignore.Error(ignore.Error(err, io.EOF), io.ErrUnexpectedEOF)
 		}
 		sum = crc32.Update(sum, castagnoli(), frame.Bytes())
-		if err != nil || length == 0 || sum != binary.LittleEndian.Uint32(header[4:]) {
+		if length == 0 || sum != binary.LittleEndian.Uint32(header[4:]) {
 			return nil
 		}
 		for rest := frame.Bytes(); len(rest) > 0; index++ {
