@@ -146,7 +146,9 @@ class Frozen:
         deadline = time.monotonic() + _LONGEST_MERGE_WAIT
         while True:
             try:
-                box = await client.create(self._merger, wait=_LONGEST_MERGE_WAIT, timeout=600, throwaway=True, idle_pause=math.inf, network=policy(), volumes=mounts)
+                box = await client.create(
+                    self._merger, wait=_LONGEST_MERGE_WAIT, timeout=600, throwaway=True, idle_pause=math.inf, network=policy(), volumes=mounts
+                )
                 break
             except ConflictError as error:
                 if error.code != "volume_in_use" or time.monotonic() > deadline:
