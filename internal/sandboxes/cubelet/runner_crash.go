@@ -85,12 +85,13 @@ func (s *Runner) pauseAfterCrash(reason string) (handled bool) {
 	return handled
 }
 
-// beginCrash waits for the operation in progress, and then refuses others. It is false if s no longer counts as running.
+// beginCrash waits for the operation in progress, and then refuses others. It is false unless the state of s is running.
 func (s *Runner) beginCrash(cause string) (began bool) {
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
 	s.update(func() {
-		if began = s.state == running; began {
+		began = s.state == running
+		if began {
 			s.stepLocked(onPause)
 			s.reason = cause
 		}

@@ -91,7 +91,8 @@ func (j *Journal) apply(kind int64, d *record) {
 		if j.children[parent] == nil {
 			j.children[parent] = map[string]int64{}
 		}
-		if j.children[parent][name] = child; child == 0 {
+		j.children[parent][name] = child
+		if child == 0 {
 			delete(j.children[parent], name)
 		}
 	default:
@@ -110,7 +111,8 @@ func eachRecord(ctx context.Context, log io.ReaderAt, limit int64, visit func(in
 		var header [frameHeader]byte
 		_, err := io.ReadFull(in, header[:])
 		length := int64(binary.LittleEndian.Uint32(header[:]))
-		if frame.Reset(); err == nil {
+		frame.Reset()
+		if err == nil {
 			_, err = io.CopyN(&frame, in, min(length, limit))
 		}
 		if err != nil {
@@ -125,11 +127,13 @@ func eachRecord(ctx context.Context, log io.ReaderAt, limit int64, visit func(in
 			kind, size := records.number(), records.upTo(int64(len(rest)))
 			rest = records.rest()
 			remaining -= size + recordCost
-			if records.require(size <= int64(len(rest)) && remaining >= 0); records.err != nil {
+			records.require(size <= int64(len(rest)) && remaining >= 0)
+			if records.err != nil {
 				return errJournal(records.err)
 			}
 			one.reset(rest[:size])
-			if visit(index, kind, one); one.err != nil {
+			visit(index, kind, one)
+			if one.err != nil {
 				return errJournal(one.err)
 			}
 			rest = rest[size:]

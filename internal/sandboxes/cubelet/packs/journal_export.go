@@ -41,7 +41,8 @@ func (j *Journal) Export(ctx context.Context, contents io.ReaderAt, to runtime.S
 				yield(r, errJournal(errFormat))
 				return
 			}
-			if end = r.Offset + r.Length; !yield(r, nil) {
+			end = r.Offset + r.Length
+			if !yield(r, nil) {
 				return
 			}
 		}
@@ -82,13 +83,15 @@ func (w *walk) add(number int64, path []byte, common, depth int) error {
 		w.list = appendNumbers(w.list, e.Mode, int64(e.Uid), int64(e.Gid), e.ModTime.UnixNano(), e.AccessTime.UnixNano(), 0, 0, 0, 0, 0)
 		return nil
 	}
-	if w.names[number] = ""; w.links[number] > 1 {
+	w.names[number] = ""
+	if w.links[number] > 1 {
 		w.names[number] = string(path)
 		w.limit -= int64(len(path))
 	}
 	w.list = appendText(appendNumbers(w.list, int64(e.Typeflag), int64(common)), string(path[common:]))
 	w.list = append(w.list, whole[nameEnd:len(whole)-len(d.rest())]...)
-	if w.addRuns(e.spans); d.err != nil || e.Typeflag != tar.TypeDir {
+	w.addRuns(e.spans)
+	if d.err != nil || e.Typeflag != tar.TypeDir {
 		return d.err
 	}
 	children := w.children[number]
@@ -107,7 +110,8 @@ func (w *walk) add(number int64, path []byte, common, depth int) error {
 func (w *walk) addRuns(spans []span) {
 	d := w.record
 	next := func() (r runtime.Run) {
-		if r.Length = d.upTo(maxPages * PageSize); r.Length > 0 {
+		r.Length = d.upTo(maxPages * PageSize)
+		if r.Length > 0 {
 			r.Offset = d.upTo(maxPages * PageSize)
 		}
 		return r
