@@ -39,7 +39,7 @@ provide_programs() {
 	! has apt-get || tools+=("$DEBIAN_KEYRING=debian-archive-keyring") # mmdebstrap needs it, and Ubuntu lacks it
 	[[ $1 != microvm && $1 != test ]] || tools+=(depmod=kmod xz=xz-utils)
 	[[ $1 != core && $1 != test ]] || tools+=(runc=runc ps=procps)
-	[ "$1" != test ] || tools+=(qemu-system-x86_64=qemu-system-x86 gcc=gcc /usr/include/stdio.h=libc6-dev iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl ssh=openssh-client rsync=rsync mkfs.xfs=xfsprogs mkfs.btrfs=btrfs-progs)
+	[ "$1" != test ] || tools+=(qemu-system-x86_64=qemu-system-x86 gcc=gcc /usr/include/stdio.h=libc6-dev iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl ssh=openssh-client rsync=rsync mkfs.xfs=xfsprogs mkfs.btrfs=btrfs-progs sqlite3=sqlite3)
 	install_missing "${tools[@]}"
 
 	if ! has docker-registry; then

@@ -20,9 +20,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 )
@@ -81,18 +83,22 @@ func TestHostState(t *testing.T) {
 		"artifacts/chunks/pending/1.sweep", "artifacts/chunks/pending/c.ext4.1.draft",
 		"artifacts/.owner-artifact", "objects/.owner-object",
 		"artifacts/.put-1", "layers/blob", "work/scratch", "master.lock", "cli.json", "cubelet/tag", "cubelet/revision", "cubelet/images/b.part",
-		"cubelet/sandboxes/paused/runtime/state", "cubelet/sandboxes/torn/journal.json", "cubelet/sandboxes/saved/autosave.tar",
-		"cubelet/sandboxes/packed/autosave-9/old.pack", "cubelet/sandboxes/packed/autosave-10/new.pack", "cubelet/sandboxes/packed/origin/kept.json",
+		"cubelet/sandboxes/paused/runtime/state", "cubelet/sandboxes/torn/journal.json",
 		"cubelet/snapshots/t.tmp/kept.json", "cubelet/snapshots/deleted/layer.tar", "cubelet/volumes/busy.ext4",
 	)...)
 	at := func(name string) string { return filepath.Join(from, name) }
 	check(t, os.Link(at("cubelet/sandboxes/paused/kept-2/layer.tar"), at("cubelet/snapshots/s/layer.tar")))
 	kernel := runtime.Process{PID: 1}
 	for id, status := range map[string]journal.Status{
-		"paused": {Kernel: kernel, Saved: &savedstate.State{Dir: "kept-2"}}, "running": {Kernel: kernel}, "saved": {Kernel: kernel, Generation: 3}, "warm": {},
-		"packed": {Kernel: kernel},
+		"paused": {Kernel: kernel, Saved: &savedstate.State{Dir: "kept-2"}}, "running": {Kernel: kernel}, "throwaway": {Kernel: kernel}, "warm": {},
 	} {
-		check(t, journal.Journal{Dir: at(sandboxesDir)}.Put(journal.Entry{Spec: journal.Spec{ID: id}, Status: status}))
+		spec := journal.Spec{ID: id, Throwaway: id == "throwaway"}
+		if id == "running" {
+			spec.Volumes = []volume.Mount{{ID: "busy"}}
+		} else {
+			spec.HostMounts = []hostpolicy.HostMount{{Source: "/srv/data"}}
+		}
+		check(t, journal.Journal{Dir: at(sandboxesDir)}.Put(journal.Entry{Spec: spec, Status: status}))
 	}
 	const size = 100 << 30
 	free, err := os.OpenFile(at("cubelet/volumes/free.ext4"), os.O_WRONLY, 0)
@@ -109,13 +115,11 @@ func TestHostState(t *testing.T) {
 	check(t, err)
 	want := append(kept,
 		"cubelet/sandboxes/paused/journal.json", "cubelet/snapshots/s/layer.tar", config.NodeIDFile, manifestName, configName,
-		"cubelet/sandboxes/saved/journal.json", "cubelet/sandboxes/saved/kept-3/kept.json", "cubelet/sandboxes/saved/kept-3/layer.tar",
-		"cubelet/sandboxes/packed/journal.json", "cubelet/sandboxes/packed/kept-0/kept.json", "cubelet/sandboxes/packed/kept-0/files/new.pack",
 	)
 	if slices.Sort(want); !slices.Equal(list(t, to), want) {
 		t.Errorf("restored %q\nwant     %q", list(t, to), want)
 	}
-	for _, what := range []string{"running sandbox running", "sandbox saved did since", "volume busy", "a database"} {
+	for _, what := range []string{"running sandbox running (its cubelet is not running)", "throwaway sandboxes (1: throwaway)", "/srv/data", "volume busy of sandbox running", "a database"} {
 		if !strings.Contains(strings.Join(m.Omitted, "\n"), what) {
 			t.Errorf("%q is not among the omissions %q", what, m.Omitted)
 		}

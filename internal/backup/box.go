@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"reflect"
 
 	"golang.org/x/sys/unix"
@@ -22,8 +21,8 @@ type source int
 
 const (
 	noState   source = iota
-	autosave         // of a running sandbox
-	lastPause        // from which an idle-pause sandbox woke, or to which it was rolled back
+	copied           // the cubelet has copied the running sandbox
+	lastPause        // an idle-pause sandbox has woken during the backup
 	current          // the sandbox has not run since
 )
 
@@ -34,6 +33,8 @@ type box struct {
 	source source
 	state  savedstate.State
 	files  heldFiles
+	log    heldFiles
+	live   *liveCopy // the latest one, which may be of an earlier version
 }
 
 // entry returns false for a journal entry that is missing or torn, whose sandbox the cubelet would remove.
@@ -61,65 +62,56 @@ func (c *creator) openBox(name string, previous scan) (*box, error) {
 		if b != nil && reflect.DeepEqual(b.Entry, e) {
 			return b, nil
 		}
-		b = &box{Entry: e, name: name, files: heldFiles{}}
+		b = &box{Entry: e, name: name, files: heldFiles{}, log: heldFiles{}}
 		log := path.Join(name, "log")
-		if err := errors.Join(c.ctx.Err(), c.openState(b), c.pool.hold(b.files, log, c.local(log))); err != nil {
+		if err := errors.Join(c.ctx.Err(), c.openState(b, previous.boxes[e.ID]), c.pool.hold(b.log, log, c.local(log))); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func (c *creator) openState(b *box) error {
-	open := func(from source, state savedstate.State, dir string) error {
-		err := c.pool.holdTree(b.files, path.Join(b.name, state.Dir), c.local(path.Join(b.name, dir)))
-		if len(b.files) > 0 {
-			b.source, b.state = from, state
-		}
-		return err
+// openState gives b its saved state, or else what still holds of its earlier version, which may be nil.
+func (c *creator) openState(b, earlier *box) (err error) {
+	if earlier != nil && earlier.name == b.name {
+		b.live = earlier.live
+	} else {
+		earlier = &box{}
 	}
 	switch {
 	case b.ended():
-		return nil
 	case b.Saved != nil:
-		return open(current, *b.Saved, b.Saved.Dir)
-	case b.IdlePause > 0 && len(b.Volumes) == 0: // a volume has changed since the pause
-		for _, dir := range []string{savedstate.OriginDir, savedstate.LastPauseOf(b.Kernel.PID, b.Kernel.StartTime)} {
-			if state, err := savedstate.Read(c.local(path.Join(b.name, dir))); err == nil {
-				return open(lastPause, state, dir)
-			}
+		dir := path.Join(b.name, b.Saved.Dir)
+		err = c.pool.holdTree(b.files, dir, c.local(dir))
+		if len(b.files) > 0 {
+			b.source, b.state = current, *b.Saved
 		}
+	case earlier.source >= lastPause && b.IdlePause > 0 && len(b.Volumes) == 0: // a volume has changed since the pause
+		b.source, b.state, b.files = lastPause, earlier.state, earlier.files
+	default:
+		b.useCopy()
 	}
-	return c.openAutosave(b)
+	return err
 }
 
-// openAutosave opens the autosave, if there is one, as the files of a saved state.
-func (c *creator) openAutosave(b *box) error {
-	dir := savedstate.Path(b.name, b.completed())
-	for from := ""; from != savedstate.Autosave(c.local(b.name)); { // it may be replaced meanwhile
-		clear(b.files)
-		var err error
-		if from = savedstate.Autosave(c.local(b.name)); filepath.Base(from) == savedstate.AutosaveFile {
-			err = c.pool.hold(b.files, path.Join(dir, savedstate.LayerFile), from)
-		} else {
-			err = c.pool.holdTree(b.files, path.Join(dir, savedstate.FilesDir), from)
-		}
-		if err != nil {
-			return err
-		}
+// useCopy makes the live copy, if there is one, the state of b.
+func (b *box) useCopy() {
+	if b.live != nil && len(b.live.files) > 0 {
+		b.source, b.state, b.files = copied, b.live.State, b.live.files
 	}
-	if len(b.files) > 0 {
-		b.source, b.state = autosave, savedstate.State{Dir: path.Base(dir), Token: b.AccessToken}
-	}
-	for _, f := range b.files {
-		b.state.Bytes += f.size
-	}
-	return nil
 }
+
+// outdated reports whether the sandbox has released its volumes since its copy. Their durable copies may then be
+// newer, and a restored host would refuse the older ones.
+func (b *box) outdated() bool {
+	return b.live != nil && len(b.Volumes) > 0 && (b.Saved != nil || b.Kernel != b.live.Kernel)
+}
+
+// restarts reports whether a restore has the files of a running sandbox without its programs.
+func (b *box) restarts() bool { return b.source == copied && !b.state.WithMemory }
 
 func (b *box) ended() bool { return !b.EndedAt.IsZero() }
 
-// whole reports whether a strict backup accepts the state.
-func (b *box) whole() bool { return b.source >= lastPause }
+func (b *box) whole() bool { return b.source != noState }
 
 // sameState reports whether two versions of a sandbox restore the same memory and files.
 func (b *box) sameState(other *box) bool {
@@ -143,7 +135,9 @@ func (b *box) paused() journal.Entry {
 		e.Failed = nil
 	}
 	e.Phase, e.Generation, e.Saved = journal.Paused, b.completed(), &b.state
-	if e.IdlePause > 0 && e.Reason == "" && b.whole() {
+	if b.restarts() {
+		e.Reason = sandbox.CrashNote("runtime_failed: the sandbox was running when the restored backup was taken", b.live.At)
+	} else if e.IdlePause > 0 && e.Reason == "" {
 		e.Reason = sandbox.ReasonIdle // for a database from a later time, in which it runs
 	}
 	return e

@@ -3,17 +3,12 @@ package backup
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 )
 
 const (
-	// patience is well below the timeout of a wake-up that waits for a locked volume.
-	patience     = 10 * time.Second
 	maxCaptures  = 5
 	minScanDelay = 10 * time.Millisecond
 	maxScanDelay = 250 * time.Millisecond
@@ -23,23 +18,32 @@ const (
 //
 // The backup's moment is that of the database's copy. Saved states never change, so capture opens those that
 // exist before, during and after the copy, and then chooses the ones that the copied rows describe. Volumes do
-// change, so they are locked first. If a change was missed, it starts over.
+// change, so they are locked first. Running sandboxes and their volumes are copied just before. If a change was
+// missed, it starts over.
 func (c *creator) capture() (*moment, error) {
 	raiseFileLimit()
 	if err := c.pinDurable(); err != nil { // the later calls, which delay wake-ups, then have little to do
 		return nil, err
 	}
+	c.inUse = inUse{began: time.Now(), existed: map[string]bool{}, failures: map[string]error{}}
 	latest, err := c.rescan(scan{})
-	if err != nil {
+	if err := errors.Join(err, c.eachVolume(func(id string) error { c.existed[id] = true; return nil })); err != nil {
 		return nil, err
 	}
-	deadline := time.Now().Add(patience)
 	for try := 1; ; try++ {
-		m, err := c.captureOnce(latest, deadline)
+		m, err := c.captureOnce(latest)
 		if err != nil || !m.missed || try == maxCaptures {
 			return m, err
 		}
 		latest = m.last()
+		for _, b := range latest.boxes {
+			if b.outdated() {
+				b.live = nil
+				if b.source == copied {
+					b.source = noState
+				}
+			}
+		}
 		c.unlockVolumes()
 		if err := backoff.Sleep(c.ctx, maxScanDelay); err != nil { // sandboxes that wait take their volumes
 			return nil, err
@@ -47,12 +51,12 @@ func (c *creator) capture() (*moment, error) {
 	}
 }
 
-func (c *creator) captureOnce(previous scan, deadline time.Time) (*moment, error) {
-	first, attached, err := c.awaitPauses(previous, deadline)
+func (c *creator) captureOnce(previous scan) (*moment, error) {
+	first, attached, err := c.copyRunning(previous)
 	if err != nil {
 		return nil, err
 	}
-	m := &moment{scans: []scan{first}, files: heldFiles{}}
+	m := &moment{inUse: &c.inUse, scans: []scan{first}, locked: c.volumes, attached: attached, files: heldFiles{}}
 	if err := errors.Join(c.pinDurable(), c.scanWhile(m, c.copyDatabase), c.pinDurable()); err != nil {
 		return nil, err
 	}
@@ -65,43 +69,8 @@ func (c *creator) captureOnce(previous scan, deadline time.Time) (*moment, error
 	}
 	m.chooseSandboxes()
 	m.chooseSnapshots()
-	m.chooseVolumes(c.volumes, attached, replaced)
+	m.chooseVolumes(replaced)
 	return m, nil
-}
-
-// awaitPauses locks the volumes, and returns a scan from after that. Until the deadline, it waits for sandboxes
-// that are about to pause and cannot be saved before.
-func (c *creator) awaitPauses(s scan, deadline time.Time) (_ scan, attached []string, err error) {
-	for delays := backoff.New(minScanDelay, maxScanDelay); ; {
-		if attached, err = c.lockVolumes(); err != nil {
-			return s, nil, err
-		}
-		if s, err = c.rescan(s); err != nil {
-			return s, nil, err
-		}
-		left := time.Until(deadline)
-		var waiting, forVolume bool
-		for _, b := range s.boxes {
-			mounted := slices.ContainsFunc(b.Volumes, func(m volume.Mount) bool { return slices.Contains(attached, m.ID) })
-			soon := b.Phase == journal.Pausing || b.Phase == journal.Paused || b.IdlePause > 0 && b.IdlePause < left
-			if left <= 0 || !soon || b.ended() || b.whole() && !mounted {
-				continue
-			}
-			waiting, forVolume = true, forVolume || mounted
-			for _, m := range b.Volumes { // it may have one, and need the next
-				c.unlockVolume(m.ID)
-			}
-		}
-		if !waiting {
-			return s, attached, nil
-		}
-		if !forVolume { // otherwise the locks keep one writer asleep while the next one finishes
-			c.unlockVolumes()
-		}
-		if err := delays.Wait(c.ctx); err != nil {
-			return s, nil, err
-		}
-	}
 }
 
 // scanWhile adds scans to m while do runs, and one after it.

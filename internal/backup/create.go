@@ -35,6 +35,7 @@ type Options struct {
 type creator struct {
 	Options
 	*writer
+	inUse
 	manifest Manifest
 	pins     map[string]pin // by the name of the manifest
 	release  func()         // ends the hold on packs, or is nil
@@ -76,7 +77,7 @@ func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 }
 
 func (c *creator) close() {
-	c.unlockVolumes()
+	c.keepVolumes(nil)
 	c.pool.closeExcept(nil)
 	c.unpinDurable()
 	_ = os.RemoveAll(c.scratch) // it remains only after an error
@@ -98,7 +99,9 @@ func (c *creator) create() error {
 	if err := c.reportGaps(append(m.gaps, evicted...)); err != nil {
 		return err
 	}
+	c.reportExclusions(m)
 	c.pool.closeExcept(m.files)
+	c.keepVolumes(m.volumes)
 	c.manifest.Sandboxes, c.manifest.Snapshots, c.manifest.Volumes = len(m.boxes), m.snapshots, len(c.volumes)
 	stopYielding := c.yieldOnDemand()
 	defer stopYielding()
@@ -126,20 +129,41 @@ func (c *creator) create() error {
 func (c *creator) reportGaps(gaps []gap) error {
 	for _, g := range gaps {
 		if c.Strict {
-			return &fault.Error{Code: fault.BackupFailed, Message: "the backup would lack " + g.what, Remedy: g.remedy + ", or omit --strict"}
+			return &fault.Error{Code: fault.BackupFailed, Message: "the backup would lack " + g.what, Remedy: g.remedy + ", or accept an incomplete backup with --strict=false"}
 		}
 		c.omit("%s: %s to include it", g.what, g.remedy)
 	}
 	return nil
 }
 
+// reportExclusions lists what no backup has.
+func (c *creator) reportExclusions(m *moment) {
+	if len(m.throwaway) > 0 {
+		c.omit("the running throwaway sandboxes (%s)", summary(m.throwaway))
+	}
+	dirs := map[string]bool{}
+	for _, b := range m.boxes {
+		for _, mount := range b.HostMounts {
+			dirs[mount.Source] = true
+		}
+	}
+	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
+		c.omit("the host's directory %s, which sandboxes mount: back it up yourself", dir)
+	}
+}
+
+// summary counts IDs, and shows the first ones.
+func summary(ids []string) string {
+	return fmt.Sprintf("%d: %s", len(ids), fault.ClipEnd(strings.Join(ids, ", "), 300))
+}
+
 // addEntries adds the journal of the restored host, on which every sandbox is paused.
 func (c *creator) addEntries(boxes []*box) error {
 	for _, b := range boxes {
-		switch b.source {
-		case lastPause:
-			c.manifest.AsOfLastPause = append(c.manifest.AsOfLastPause, b.ID)
-		case autosave:
+		if b.restarts() {
+			c.manifest.WithoutMemory = append(c.manifest.WithoutMemory, b.ID)
+		}
+		if b.source == copied {
 			if err := c.json(path.Join(b.name, b.state.Dir, savedstate.MetadataFile), b.state); err != nil {
 				return err
 			}

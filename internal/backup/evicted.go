@@ -2,9 +2,7 @@ package backup
 
 import (
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
@@ -55,9 +53,10 @@ func (c *creator) reportEvicted() ([]gap, error) {
 	if err != nil || len(missing) == 0 {
 		return nil, err
 	}
-	what := fmt.Sprintf("the state of the evicted sandboxes (%d: %s)", len(missing), fault.ClipEnd(strings.Join(missing, ", "), 300))
+	what := "the state of the evicted sandboxes (" + summary(missing) + ")"
 	if c.Config.ArtifactStore.Backend == "s3" {
-		return []gap{{what + ", which is only in the bucket", "back up the bucket"}}, nil
+		c.omit("%s, which is only in the bucket: back up the bucket", what)
+		return nil, nil
 	}
 	return []gap{{what + ", whose copies are damaged or not in " + c.Config.ArtifactStore.StateDir, "run `paddock verify`, and repeat the backup"}}, nil
 }

@@ -51,8 +51,8 @@ type Manifest struct {
 	Volumes   int       `json:"volumes"`
 	// DurableCopies counts the copies that have all of their chunks.
 	DurableCopies int `json:"durable_copies"`
-	// AsOfLastPause names the idle-pause sandboxes that were awake. They lack what they did since they woke or were rolled back.
-	AsOfLastPause []string `json:"as_of_last_pause,omitempty"`
+	// WithoutMemory names the running sandboxes of which it has only the files and volumes.
+	WithoutMemory []string `json:"without_memory,omitempty"`
 	// Evicted counts the sandboxes that the saved database has only in the object store. EvictedIDs has the first thousand.
 	Evicted    int      `json:"evicted,omitempty"`
 	EvictedIDs []string `json:"evicted_ids,omitempty"`

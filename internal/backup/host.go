@@ -15,6 +15,7 @@ import (
 
 // Directories of the archive. The cubelet's have the same names in the data directory.
 const (
+	cubeletDir   = "cubelet"
 	sandboxesDir = "cubelet/sandboxes"
 	snapshotsDir = "cubelet/snapshots"
 	volumesDir   = "cubelet/volumes"

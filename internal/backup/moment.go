@@ -5,17 +5,23 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // moment chooses the saved states that belong to the copy of the database. It does no I/O.
 type moment struct {
-	scans []scan // the first is from before the copy, and the last from after it
-	rows  rows
+	*inUse
+	scans    []scan // the first is from before the copy, and the last from after it
+	rows     rows
+	locked   map[string]*lockedVolume
+	attached []string // the volumes that could not be locked
 
 	boxes     []*box
-	awake     []*box // the idle-pause sandboxes among them whose rows say that they run
+	awake     []*box   // the idle-pause sandboxes among them whose rows say that they run
+	throwaway []string // the IDs of those that are left out on purpose
 	snapshots int
+	volumes   map[string]*lockedVolume
 	files     heldFiles
 	gaps      []gap
 	missed    bool // another capture may have fewer gaps
@@ -61,32 +67,50 @@ func (m *moment) chooseSandboxes() {
 		case m.rows.read && last == nil:
 			continue // it was deleted or has moved; one that stays without a row is in quarantine
 		}
-		switch {
-		case b != nil && b.ended():
-		case !exact:
-			m.miss("the latest state of sandbox " + id)
-		case b.source == noState:
-			m.gaps = append(m.gaps, gap{"the running sandbox " + id, "pause it"})
-		case b.source == autosave:
-			m.gaps = append(m.gaps, gap{"what the running sandbox " + id + " did since its last autosave", "pause it"})
+		created, throwaway := row.CreatedAt, row.Options.Throwaway
+		if b != nil {
+			b, created, throwaway = m.withVolumes(b), b.CreatedAt, b.Throwaway
 		}
-		if b == nil {
+		switch {
+		case b != nil && (b.ended() || exact && b.whole()):
+		case throwaway:
+			m.throwaway = append(m.throwaway, id)
+			continue
+		case !created.Before(m.began):
+			continue
+		case m.failures[id] != nil:
+			m.gaps = append(m.gaps, gap{"the running sandbox " + id + " (" + m.failures[id].Error() + ")", "fix that, or pause the sandbox"})
+		default:
+			m.miss("the latest state of sandbox " + id)
+		}
+		if b == nil || !b.whole() {
 			continue
 		}
-		if !b.whole() && b.IdlePause > 0 && m.scans[0].boxes[id] == nil {
-			m.missed = true // it is new, and the next capture waits for its first pause
-		}
-		if b.source != noState {
-			m.boxes = append(m.boxes, b)
-			maps.Copy(m.files, b.files)
-		}
-		if b.whole() && b.IdlePause > 0 && b.Reason == "" && (row.State == sandbox.Running || row.State == sandbox.RollingBack) {
+		m.boxes = append(m.boxes, b)
+		m.missed = m.missed || b.source == copied && b.outdated()
+		maps.Copy(m.files, b.files)
+		maps.Copy(m.files, b.log)
+		if b.IdlePause > 0 && b.Reason == "" && !b.restarts() && (row.State == sandbox.Running || row.State == sandbox.RollingBack) {
 			m.awake = append(m.awake, b)
 		}
 	}
 	for _, s := range m.scans {
 		maps.Copy(m.files, s.bases)
 	}
+}
+
+// withVolumes returns b with a state that its volumes belong to, or with none.
+func (m *moment) withVolumes(b *box) *box {
+	inUse := func(v volume.Mount) bool { return slices.Contains(m.attached, v.ID) }
+	if b.source != current || !slices.ContainsFunc(b.Volumes, inUse) {
+		return b
+	}
+	other := *b
+	other.source = noState
+	if b.live != nil && b.live.State.WithMemory {
+		other.useCopy()
+	}
+	return &other
 }
 
 // versionOf returns the last version of a sandbox that is not ahead of its row. It is exact unless the scans
@@ -149,37 +173,41 @@ func (m *moment) chooseSnapshots() {
 	}
 }
 
-func (m *moment) chooseVolumes(locked map[string]*lockedVolume, attached, replaced []string) {
+func (m *moment) chooseVolumes(replaced []string) {
 	wanted := map[string]bool{}
-	for _, id := range slices.Concat(m.rows.volumes, attached, replaced) {
-		wanted[id] = true
+	m.volumes = maps.Clone(m.locked)
+	for _, id := range slices.Concat(m.rows.volumes, m.attached, replaced) {
+		wanted[id] = m.existed[id] || !slices.Contains(m.attached, id)
+		if v := m.volumeCopy(id); v != nil && m.locked[id] == nil {
+			m.volumes[id] = v
+		}
 	}
 	for _, b := range m.boxes {
+		if b.source == copied {
+			maps.Copy(m.volumes, b.live.volumes)
+		}
 		for _, v := range b.Volumes {
 			wanted[v.ID] = wanted[v.ID] || !m.rows.read // otherwise a volume that is not ready is known to be lost
 		}
 	}
-	for _, id := range keysOf(wanted, locked) {
-		switch {
-		case locked[id] != nil:
-			maps.Copy(m.files, locked[id].records)
-		case slices.Contains(attached, id):
-			m.gaps = append(m.gaps, gap{"the attached volume " + id, "pause its sandbox"})
-			m.missed = m.missed || !m.isMounted(id) // its sandbox was being created or deleted
-		case wanted[id]:
+	for _, id := range keysOf(wanted, m.volumes) {
+		switch v := m.volumes[id]; {
+		case v != nil:
+			maps.Copy(m.files, v.records)
+		case !wanted[id]:
+		case slices.Contains(m.attached, id):
+			m.gaps = append(m.gaps, gap{"the attached volume " + id + m.whyNotCopied(id), "pause its sandbox"})
+		default:
 			m.miss("the volume " + id)
 		}
 	}
 }
 
-// isMounted reports whether one sandbox had a volume throughout the capture, and is not being deleted.
-func (m *moment) isMounted(volumeID string) bool {
+func (m *moment) whyNotCopied(volumeID string) string {
 	for id, b := range m.scans[0].boxes {
-		for _, v := range b.Volumes {
-			if v.ID == volumeID && m.last().boxes[id] != nil && m.rows.sandboxes[id].State != sandbox.Terminating {
-				return true
-			}
+		if b.mounts(volumeID) && m.failures[id] != nil {
+			return " of sandbox " + id + " (" + m.failures[id].Error() + ")"
 		}
 	}
-	return false
+	return ""
 }

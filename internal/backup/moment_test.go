@@ -46,7 +46,7 @@ func TestChoiceOfASandboxThatChangesDuringTheCapture(t *testing.T) {
 		"created before":          {sandbox.Running, 1, []*box{nil, fresh}, nil, true},
 		"quarantined":             {"", 0, []*box{asleep, asleep}, asleep, false},
 	} {
-		m := moment{rows: rows{read: true}}
+		m := moment{inUse: &inUse{began: time.Now()}, rows: rows{read: true}}
 		if c.state != "" {
 			m.rows.sandboxes = map[string]sandbox.Sandbox{"a": {ID: "a", State: c.state, Lifecycle: sandbox.Lifecycle{Generation: c.generation}}}
 		}

@@ -25,7 +25,7 @@ import (
 // demandInterval is how often a backup looks for sandboxes that wait for one of its volumes.
 const demandInterval = 250 * time.Millisecond
 
-// lockedVolume holds the lock that a mount takes, so the image does not change.
+// lockedVolume is an image that does not change: it holds the lock that a mount takes, or is a private copy.
 type lockedVolume struct {
 	info    fs.FileInfo
 	records heldFiles // its generation and loan
@@ -37,11 +37,20 @@ type lockedVolume struct {
 
 func imageName(id string) string { return path.Join(volumesDir, id+".ext4") }
 
+// eachVolume calls do with the ID of every writable volume.
+func (c *creator) eachVolume(do func(id string) error) error {
+	return each(c.local(volumesDir), func(base string) error {
+		if id, ok := strings.CutSuffix(base, ".ext4"); ok && !strings.HasSuffix(base, volume.CachedSuffix) {
+			return do(id)
+		}
+		return nil
+	})
+}
+
 // lockVolumes locks the volumes that it can, and returns the IDs of the others.
 func (c *creator) lockVolumes() (attached []string, _ error) {
-	err := each(c.local(volumesDir), func(base string) error {
-		id, ok := strings.CutSuffix(base, ".ext4")
-		if !ok || strings.HasSuffix(base, volume.CachedSuffix) || c.volumes[id] != nil {
+	err := c.eachVolume(func(id string) error {
+		if c.volumes[id] != nil {
 			return nil
 		}
 		err := c.lockVolume(id)
@@ -97,6 +106,17 @@ func (c *creator) unlockVolume(id string) {
 		v.close()
 		delete(c.volumes, id)
 	}
+}
+
+// keepVolumes replaces the locked volumes with the chosen ones, and releases all others.
+func (c *creator) keepVolumes(chosen map[string]*lockedVolume) {
+	for id, v := range c.volumes {
+		if chosen[id] != v {
+			v.close()
+		}
+	}
+	c.closeCopies(chosen)
+	c.volumes = chosen
 }
 
 func (c *creator) unlockVolumes() {

@@ -15,6 +15,8 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/test/cluster"
+	"github.com/paddock-dev/paddock/test/hostdisk"
+	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -51,23 +53,56 @@ func TestChangesDuringASlowBackupAreNotInIt(t *testing.T) {
 	r.sandbox("delete", writer, undone)
 }
 
-func TestAwakeSandboxIsSavedAsOfItsLastPause(t *testing.T) {
-	for name, o := range map[string]cluster.Options{
-		"shared pages": {}, "copied pages": {Env: []string{"PADDOCK_SHARE_MEMORY=false"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := start(t, o)
-			id := r.create("echo paused >/tmp/note; echo memory >/dev/shm/note")
-			r.awaitPause(id)
-			release := r.keepAwake(id, "echo awake >/tmp/note")
-			r.sandbox("resize", id, "--memory", "256Mi")
-			r.RestoreBackup(r.backup(release))
-			r.expect(id, "cat /tmp/note /dev/shm/note", "paused\nmemory")
-			r.awaitPause(id)
-			r.expect(id, "cat /tmp/note", "paused")
-			r.sandbox("delete", id)
-		})
+func TestAwakeSandboxKeepsItsMemory(t *testing.T) {
+	r := start(t, cluster.Options{})
+	id := r.create("echo paused >/tmp/note", "data")
+	r.awaitPause(id)
+	release := r.keepAwake(id, "for f in /tmp /dev/shm /data; do echo awake >$f/note; done")
+	r.sandbox("resize", id, "--memory", "256Mi")
+	r.RestoreBackup(r.backup(release))
+	r.expect(id, "cat /tmp/note /dev/shm/note /data/note", "awake\nawake\nawake")
+	r.sandbox("delete", id)
+}
+
+func TestRunningSandboxes(t *testing.T) {
+	t.Run("runsc", func(t *testing.T) { checkRunningSandboxes(t, "runsc") })
+	t.Run("oci", func(t *testing.T) { checkRunningSandboxes(t, "oci") })
+}
+
+func TestRunningMicroVMs(t *testing.T) {
+	tier.Long(t)
+	checkRunningSandboxes(t, "microvm")
+}
+
+// The writer puts each number first into its volume and then into its own files, so one moment has no other order.
+func checkRunningSandboxes(t *testing.T, driver string) {
+	r := start(t, cluster.Options{Env: service.DriverEnv(driver)})
+	r.Must("volume", "create", "data", "--size", "32Mi")
+	r.Must("volume", "create", "results", "--size", "32Mi")
+	writer := r.sandbox("create", "base", "--volume", "data:/data")
+	throwaway := r.sandbox("create", "base", "--volume", "results:/results", "--throwaway")
+	r.shell(throwaway, "echo result >/results/file")
+	r.shell(writer, `(n=0; while :; do n=$((n+1)); for d in /data /root; do echo $n >$d/new; mv $d/new $d/n; done; done) >/dev/null 2>&1 &
+		until [ -e /root/n ]; do sleep 0.1; done`)
+	floor := r.shell(writer, "cat /root/n")
+
+	archive := filepath.Join(t.TempDir(), "archive")
+	if got := r.Try("backup", archive); got.Code != 0 || !strings.Contains(got.Stderr, throwaway) || strings.Contains(got.Stderr, writer) {
+		t.Fatalf("the backup: %+v", got)
 	}
+	r.shell(writer, "read n </root/n; until [ $(cat /root/n) != $n ]; do sleep 0.1; done")
+	r.Eventually("the removal of the copies", func() bool { return len(hostdisk.Of(t, r.Cluster).Glob("*", "copy-*")) == 0 })
+	r.RestoreBackup(archive)
+	r.awaitPause(writer)
+	if got := r.Try("sandbox", "resume", writer); got.Code != 0 || !strings.Contains(got.Stderr, "backup was taken; its files are those of") {
+		t.Fatalf("the resume: %+v", got)
+	}
+	r.shell(writer, "set -x; read own </root/n; read volume </data/n; [ $own -ge "+floor+" ]; [ $volume = $own ] || [ $volume = $((own+1)) ]")
+	r.sandbox("delete", writer)
+	r.Eventually("a free volume", func() bool { return !strings.Contains(r.Must("volume", "list"), throwaway) })
+	reader := r.sandbox("create", "base", "--volume", "results:/results")
+	r.expect(reader, "cat /results/file", "result")
+	r.sandbox("delete", reader)
 }
 
 // MariaDB is not in the archive, and says that the sandbox runs, in a later generation.
@@ -86,20 +121,21 @@ func TestRestoredSandboxWakesBesideALaterDatabase(t *testing.T) {
 	r.sandbox("delete", id)
 }
 
-func TestAwakeWriterFailsAStrictBackup(t *testing.T) {
-	tier.Slice(t)
-	r := start(t, cluster.Options{})
-	id := r.create("true", "data")
-	r.awaitPause(id)
-	release := r.keepAwake(id, "true")
+func TestBackupFailsWithoutARunningSandbox(t *testing.T) {
+	r := start(t, cluster.Options{Roles: cluster.SandboxRoles})
+	r.Must("volume", "create", "data", "--size", "32Mi")
+	id := r.sandbox("create", "base", "--volume", "data:/data")
+	r.Process("cubelet").Kill()
 	archive := filepath.Join(r.Dir, "archive")
-	if got := r.Try("backup", "--strict", archive); got.Code == 0 || !strings.Contains(got.Stderr, id) {
-		t.Errorf("strict: %+v", got)
+	if got := r.Try("backup", archive); got.Code == 0 || !strings.Contains(got.Stderr, id+" (its cubelet is not running)") {
+		t.Errorf("by default: %+v", got)
 	}
-	if got := r.Try("backup", archive); got.Code != 0 || !strings.Contains(got.Stderr, id) || !strings.Contains(got.Stderr, "attached volume") {
+	if got := r.Try("backup", "--strict=false", archive); got.Code != 0 || !strings.Contains(got.Stderr, id) || !strings.Contains(got.Stderr, "attached volume") {
 		t.Errorf("not strict: %+v", got)
 	}
-	release()
+	r.Spawn("cubelet", "cubelet")
+	r.WaitReady()
+	r.Must("backup", archive+"2")
 	r.sandbox("delete", id)
 }
 
@@ -128,7 +164,7 @@ func (a *counter) step(ctx context.Context, c *client.Client, n int64) error {
 	return c.DeleteSnapshot(ctx, snapshot.SnapshotID)
 }
 
-func TestStrictBackupsOfBusyAgents(t *testing.T) {
+func TestBackupsOfBusyAgents(t *testing.T) {
 	tier.Slice(t)
 	r, seed := start(t, cluster.Options{}), tier.Seed(t)
 	working, stop := context.WithCancel(t.Context())
@@ -171,7 +207,8 @@ func TestStrictBackupsOfBusyAgents(t *testing.T) {
 	for archive, floor := range floors {
 		r.RestoreBackup(archive)
 		for i, a := range agents {
-			r.shell(a.id, fmt.Sprintf(`set -x; read n </tmp/n; [ $n -ge %d ]; for f in %s; do read m <$f; [ $m = $n ]; done`, floor[i], a.files))
+			same := fmt.Sprintf(`read n </tmp/n; [ $n -ge %d ]; for f in %s; do read m <$f; [ $m = $n ]; done`, floor[i], a.files)
+			r.Eventually("the end of the step that "+a.id+" may be in", func() bool { return r.Try("sandbox", "exec", a.id, "--", "sh", "-ec", same).Code == 0 })
 		}
 		for _, snapshot := range r.ReadySnapshots("") {
 			r.sandbox("delete", r.sandbox("create", snapshot))

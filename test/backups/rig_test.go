@@ -80,11 +80,11 @@ func (r rig) keepAwake(id, script string) (release func()) {
 	}
 }
 
-// backup takes a strict backup, whose output is not read while meanwhile runs.
+// backup takes a backup, whose output is not read while meanwhile runs.
 func (r rig) backup(meanwhile func()) (archive string) {
 	r.t.Helper()
 	var content, stderr bytes.Buffer
-	cmd := r.SlowCommand(r.Dir, "backup", "--strict", "-")
+	cmd := r.SlowCommand(r.Dir, "backup", "-")
 	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	r.Check(errors.Join(err, cmd.Start()))

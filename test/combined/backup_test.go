@@ -20,13 +20,11 @@ var onFirstHost = option{apply: func(_ *world, d *draft) {
 }}
 
 // backUp saves the master's machine while one idle-pause sandbox serves a command, and another keeps
-// writing to its disk and its volume. Each sandbox must be reported, or be restored as of one moment.
+// writing to its disk and its volume. Each sandbox must be restored as of one moment.
 func (w *world) backUp() {
 	archive := filepath.Join(w.t.TempDir(), "archive")
 	if !w.hosts.real() {
-		if r := w.Try("backup", "--strict", archive); strings.Contains(r.Stderr, "evicted sandboxes") { // only the bucket has those
-			w.Must("backup", archive)
-		}
+		w.Must("backup", archive)
 		w.Must("restore", "--verify", archive)
 		return
 	}
@@ -41,8 +39,12 @@ func (w *world) backUp() {
 	awake := w.asleep(w.create(idlePause, onFirstHost))
 	moments := map[*sandbox][]map[string]string{}
 	for _, s := range w.sandboxes {
-		if shown := w.show(s); shown.HostID == hostIDs[0] && shown.Status == client.SandboxPaused {
-			moments[s] = append(moments[s], s.files())
+		if shown := w.show(s); shown.HostID == hostIDs[0] {
+			restored := *s
+			if shown.Status != client.SandboxPaused {
+				restored.loseMemory()
+			}
+			moments[s] = append(moments[s], restored.files())
 		}
 	}
 
@@ -65,12 +67,6 @@ func (w *world) backUp() {
 	}
 	w.logf("operator: back up: %s", &warnings)
 	w.check(<-done)
-	for s := range moments {
-		if strings.Contains(warnings.String(), s.id) || s == writer && strings.Contains(warnings.String(), w.showVolume(v).VolumeID) {
-			w.check(unless(s == writer, "the backup left out %s", s.id))
-			delete(moments, s)
-		}
-	}
 	w.checkRestore(archive, moments)
 	w.deleteVolume(v)
 }
@@ -111,7 +107,7 @@ func (w *world) checkRestore(archive string, moments map[*sandbox][]map[string]s
 		c.Must("tenant", "set", t.name, "--max-cpu", "0", "--max-memory", "0")
 	}
 	for s, allowed := range moments {
-		command, _ := catFiles(allowed[0])
+		command, _ := catFiles(allowed[0]) // A plain cat ends with its empty input.
 		var got string
 		w.must("read the restored "+s.id, func() (err error) {
 			if _, err = c.Master.ResumeSandbox(w.ctx, client.ResumeRequest{SandboxID: s.id}); err == nil {

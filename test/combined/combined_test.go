@@ -70,6 +70,7 @@ var exclusiveOperations = []operation{
 	{"be refused while idle", 3, (*world).refuseWhileIdle},
 	{"revoke a grant", 2, (*world).revokeGrant},
 	{"damage a snapshot", 2, (*world).damageSnapshot},
+	{"kill a runtime", 3, (*world).killRuntime},
 	{"damage a sandbox", 2, (*world).damageSandbox},
 	{"evict", 4, (*world).evict},
 	{"evict with a recording", 1, (*world).evictWithRecording},

@@ -60,6 +60,31 @@ func (w *world) damageSandbox() {
 	w.writeAll(s)
 }
 
+// killRuntime checks that a crash keeps the synced files. Fake hosts have no runtime.
+func (w *world) killRuntime() {
+	cubelets, ok := w.hosts.(realHosts)
+	if !ok {
+		return
+	}
+	s := w.unpaused(w.pick(noIdlePause))
+	w.writeAll(s)
+	w.access(s, "sync", func() error { return errOf(execute(w.ctx, s.tenant.Client, s.id, "", "sync")) })
+	id := w.show(s).HostID
+	_, e := cubelets.entry(id, s.id)
+	w.logf("kill the runtime of %s", s.id)
+	w.check(e.Kernel.Kill())
+	if w.oneIn(2) {
+		w.hosts.kill(id)
+		w.startHost(id)
+	}
+	w.awaitSandbox(s, "crashed", func(s client.Sandbox) bool { return s.Phase == "crashed" })
+	s.pausedBy = byFailure
+	s.loseMemory()
+	w.resume(s, client.ResumeRequest{})
+	w.readAll(s)
+	w.writeAll(s)
+}
+
 // meetDamage starts a resume whose caller leaves, and whose master may crash, before the result.
 func (w *world) meetDamage(s *sandbox, before client.Sandbox) {
 	w.run(call{what: "begin to resume " + s.id, needs: toWake(s), mayFail: damageCodes, do: func() error {

@@ -167,15 +167,16 @@ func (r realHosts) wipe(id string) {
 	r.w.check(os.RemoveAll(filepath.Join(r.dataDir(id), "cubelet")))
 }
 
+func (r realHosts) entry(id, sandbox string) (dir string, _ journal.Entry) {
+	return hostdisk.Disk{TB: r.w.t, Dir: filepath.Join(r.dataDir(id), "cubelet")}.Sandbox(sandbox)
+}
+
 // damage replaces the files, because other objects may have links to them.
 func (r realHosts) damage(id, object, note string) {
 	w, dir := r.w, filepath.Join(r.dataDir(id), "cubelet", "snapshots", object)
 	if !strings.HasPrefix(object, "snap-") {
-		boxes := journal.Journal{Dir: filepath.Join(r.dataDir(id), "cubelet", "sandboxes")}
-		entries, _, err := boxes.List()
-		w.check(err)
-		e := filter(entries, func(e journal.Entry) bool { return e.ID == object })[0]
-		dir = filepath.Join(boxes.Path(e.BoxID()), e.Saved.Dir)
+		box, e := r.entry(id, object)
+		dir = filepath.Join(box, e.Saved.Dir)
 	}
 	paths := hostdisk.Disk{TB: w.t}.Find(dir, []byte(note))
 	w.logf("  in %q", paths)

@@ -104,7 +104,7 @@ func newWorld(t *testing.T, newHosts func(*world) hosts, env ...string) *world {
 	for _, id := range hostIDs {
 		w.startHost(id)
 	}
-	w.image = service.BusyboxImage(t, registry, "cat", "head", "httpd", "sleep", "tee", "true")
+	w.image = service.BusyboxImage(t, registry, "cat", "head", "httpd", "sleep", "sync", "tee", "true")
 	w.AddTemplate(template, w.image, "--writable-layer-size", "64Mi")
 	w.check(errOf(w.operator.ShareTemplate(w.ctx, template, true)))
 	for _, name := range []string{"red", "blue", "landlord"} {

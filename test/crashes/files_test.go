@@ -8,18 +8,15 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/test/cluster"
+	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/testkit"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func TestFilesSurviveACrash(t *testing.T) {
 	r := start(t, cluster.Options{Roles: cluster.SandboxRoles})
 	for _, driver := range drivers {
-		r.run(driver, func(r rig) {
-			r.run("synced files", func(r rig) { checkSyncedFiles(r.create("--driver", driver)) })
-			r.run("the last pause", func(r rig) { checkLastPause(r.create("--driver", driver)) })
-			r.run("a stopped cubelet", func(r rig) { checkStoppedCubelet(r.create("--driver", driver)) })
-			r.run("throwaway", func(r rig) { checkThrowaway(r.create("--driver", driver, "--throwaway")) })
-		})
+		r.run(driver, func(r rig) { checkDriver(r, driver) })
 	}
 	r.run("what its user sees", checkReport)
 	r.run("calls right after it", checkImpatientCalls)
@@ -28,6 +25,27 @@ func TestFilesSurviveACrash(t *testing.T) {
 	r.run("a read-only root", func(r rig) { r.create("--read-only").crash() })
 	r.run("freed pages", checkFreedPages)
 	r.run("a file that is never synced", checkUnsynced)
+}
+
+func TestFilesSurviveACrashOfAMicroVM(t *testing.T) {
+	tier.Long(t)
+	r := start(t, cluster.Options{Roles: cluster.SandboxRoles, Env: service.DriverEnv("microvm")})
+	checkDriver(r, "microvm")
+	r.run("a clone that shares its disk", func(r rig) {
+		s := r.create()
+		s.shell("dd if=/dev/urandom of=large bs=1M count=12; sync; echo unsynced >small")
+		clone := s.own(s.do("clone"))
+		clone.shell("echo changed | dd of=large bs=1 seek=900000 conv=notrunc,fsync; sync")
+		clone.survives("its changes")
+	})
+	r.run("a read-only root", func(r rig) { r.create("--read-only").crash() })
+}
+
+func checkDriver(r rig, driver string) {
+	r.run("synced files", func(r rig) { checkSyncedFiles(r.create("--driver", driver)) })
+	r.run("the last pause", func(r rig) { checkLastPause(r.create("--driver", driver)) })
+	r.run("a stopped cubelet", func(r rig) { checkStoppedCubelet(r.create("--driver", driver)) })
+	r.run("throwaway", func(r rig) { checkThrowaway(r.create("--driver", driver, "--throwaway")) })
 }
 
 // list describes the files that the tests change.

@@ -31,7 +31,7 @@ type rig struct {
 
 func start(t *testing.T, o cluster.Options) rig {
 	t.Helper()
-	o.Env = append(o.Env, "PADDOCK_DRIVERS=runsc,oci")
+	o.Env = append([]string{"PADDOCK_DRIVERS=runsc,oci"}, o.Env...)
 	c := cluster.Start(t, o)
 	applets := strings.Fields("cat chmod cmp dd find head ln md5sum mkdir mv rm seq sleep sort stat sync tail truncate xargs")
 	c.AddTemplate("box", service.BusyboxImage(t, c.Registry, applets...), "--memory", "256Mi", "--writable-layer-size", "256Mi")

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/hostdisk"
+	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -66,7 +67,7 @@ func (s sandbox) interrupt(random *rand.Rand, fail func()) {
 }
 
 // interruptOften draws whether a round starts from recovered files, or from memory.
-func interruptOften(r rig, rounds iter.Seq[int], fail func(sandbox)) {
+func interruptOften(r rig, drivers []string, rounds iter.Seq[int], fail func(sandbox)) {
 	random := rand.New(rand.NewPCG(tier.Seed(r.t), 0))
 	for _, driver := range drivers {
 		r.run(driver, func(r rig) {
@@ -83,20 +84,28 @@ func interruptOften(r rig, rounds iter.Seq[int], fail func(sandbox)) {
 }
 
 func TestSyncedWritesSurviveKills(t *testing.T) {
-	interruptOften(start(t, cluster.Options{}), tier.Rounds(6, 20, 250), sandbox.kill)
+	interruptOften(start(t, cluster.Options{}), drivers, tier.Rounds(6, 20, 250), sandbox.kill)
 }
 
 func TestSyncedWritesSurvivePowerCuts(t *testing.T) {
 	r := start(t, cluster.Options{Roles: cluster.SandboxRoles, Dir: hostdisk.ClusterDir(t)})
-	interruptOften(r, tier.Rounds(2, 5, 25), func(s sandbox) {
-		disk := hostdisk.Of(s.t, s.Cluster)
-		_, e := disk.Sandbox(s.id)
-		disk.CutPower()
-		s.Process("cubelet").Kill()
-		_ = e.Kernel.Kill() // it may have ended on an error of the disk
-		s.Check(e.Kernel.Wait(s.t.Context()))
-		disk.RestorePower()
-		s.Spawn("cubelet", "cubelet")
-		s.WaitReady()
-	})
+	interruptOften(r, drivers, tier.Rounds(2, 5, 25), sandbox.cutPower)
+}
+
+func TestSyncedWritesOfAMicroVMSurvivePowerCuts(t *testing.T) {
+	tier.Long(t)
+	r := start(t, cluster.Options{Roles: cluster.SandboxRoles, Dir: hostdisk.ClusterDir(t), Env: service.DriverEnv("microvm")})
+	interruptOften(r, []string{"microvm"}, tier.Rounds(2, 2, 10), sandbox.cutPower)
+}
+
+func (s sandbox) cutPower() {
+	disk := hostdisk.Of(s.t, s.Cluster)
+	_, e := disk.Sandbox(s.id)
+	disk.CutPower()
+	s.Process("cubelet").Kill()
+	_ = e.Kernel.Kill() // it may have ended on an error of the disk
+	s.Check(e.Kernel.Wait(s.t.Context()))
+	disk.RestorePower()
+	s.Spawn("cubelet", "cubelet")
+	s.WaitReady()
 }

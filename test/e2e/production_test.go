@@ -67,11 +67,8 @@ func TestProductionGuide(t *testing.T) {
 	}
 
 	archive := filepath.Join(old.Dir, "paddock.tar.zst")
-	if _, errs, code := old.run("", "backup", "--strict", archive); code == 0 || !strings.Contains(errs, running) {
-		t.Errorf("a strict backup with a running sandbox: %d, %s", code, errs)
-	}
-	if out := old.runGuide("Back up", "BACKUP="+archive, "PADDOCK_NODE_ID=old-machine"); !strings.Contains(out, "lacks the running sandbox "+running) || strings.Count(out, "lacks") != 1 {
-		t.Errorf("the backup must warn of the running sandbox, and of nothing else:\n%s", out)
+	if out := old.runGuide("Back up", "BACKUP="+archive, "PADDOCK_NODE_ID=old-machine"); strings.Contains(out, "lacks") {
+		t.Errorf("the backup is incomplete:\n%s", out)
 	}
 	partial, _ := filepath.Glob(filepath.Join(old.Dir, ".paddock-*"))
 	if info, err := os.Stat(archive); err != nil || info.Mode() != 0o600 || len(partial) > 0 {

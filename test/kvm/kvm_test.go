@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/test/machine"
+	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -70,8 +71,8 @@ const (
 
 func testLifecycle(t *testing.T, driver, setting string) {
 	before := sh(t, listResources)
-	stop := up(t, driver, setting)
-	paddock(t, "tpl", "create-from-image", "--image", image(t), "--alias", "box", "--writable-layer-size", "64Mi")
+	stop := machine.Up(t, driver, setting)
+	paddock(t, "tpl", "create-from-image", "--image", service.BusyboxImage(t, machine.Registry(t)), "--alias", "box", "--writable-layer-size", "64Mi")
 	count := func(id, want string) {
 		t.Helper()
 		exits := kvmExits(t, id)
@@ -100,13 +101,13 @@ func testLifecycle(t *testing.T, driver, setting string) {
 	count(id, "3")
 
 	paddock(t, "sandbox", "delete", id, clone)
-	for line := range strings.Lines(sh(t, listResources+"; find "+dataDir+"/cubelet /run")) {
+	for line := range strings.Lines(sh(t, listResources+"; find "+machine.DataDir+"/cubelet /run")) {
 		if strings.Contains(line, id) || strings.Contains(line, clone) {
 			t.Errorf("left after the delete: %s", line)
 		}
 	}
 	stop()
-	eventually(t, "the machine to have only:\n"+before, func() (string, bool) {
+	machine.Eventually(t, "the machine to have only:\n"+before, func() (string, bool) {
 		after := sh(t, listResources)
 		return after, after == before
 	})

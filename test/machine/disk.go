@@ -125,7 +125,11 @@ func rootDisk(t *testing.T, dir, kernel string, o Options) string {
 		o.Prepare(root)
 	}
 	disk := filepath.Join(dir, "disk")
-	run(t, find(t, "mke2fs"), "-q", "-t", "ext4", "-O", "^has_journal", "-d", root, disk, diskSize)
+	feature := "^has_journal"
+	if o.journal {
+		feature = "has_journal"
+	}
+	run(t, find(t, "mke2fs"), "-q", "-t", "ext4", "-O", feature, "-d", root, disk, diskSize)
 	must(t, os.RemoveAll(root))
 	return disk
 }

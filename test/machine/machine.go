@@ -54,6 +54,8 @@ type Options struct {
 	Tap string
 	// Timeout bounds the test in the machine. The default is 20 minutes.
 	Timeout time.Duration
+
+	journal bool // for the root file system
 }
 
 // Inside reports whether this process runs in an emulated machine.
@@ -76,29 +78,44 @@ func Emulated(t *testing.T, o Options) bool {
 	return false
 }
 
-// boot runs the calling test in a machine and returns the console output.
-func boot(t *testing.T, o Options) (console string, passed bool) {
+// files are what a machine boots from.
+type files struct {
+	Options
+	kernel, initrd, disk string
+}
+
+func prepare(t *testing.T, o Options) files {
 	t.Helper()
 	dir, kernel := t.TempDir(), filepath.Join(repository(t), "bin", "microvm")
 	if _, err := os.Stat(filepath.Join(kernel, "lib", "modules")); err != nil {
 		t.Fatalf("this test needs a kernel with its modules: run `scripts/setup.sh test`: %v", err)
 	}
 	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
-	disk, initrd := rootDisk(t, dir, kernel, o), initramfs(t, dir, kernel)
+	return files{o, filepath.Join(kernel, "vmlinuz"), initramfs(t, dir, kernel), rootDisk(t, dir, kernel, o)}
+}
 
-	ctx, cancel := context.WithTimeout(t.Context(), o.Timeout+time.Minute)
-	defer cancel()
+// command returns QEMU with the given options for the disk.
+func (m files) command(ctx context.Context, t *testing.T, drive string) *exec.Cmd {
 	program, _ := findQEMU(t)
 	qemu := exec.CommandContext(ctx, program,
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-nic", "none", "-serial", "stdio",
 		"-machine", "q35,sata=off,smbus=off,smm=off,vmport=off,i8042=off", "-accel", "tcg", "-cpu", "max,la57=off",
-		"-smp", strconv.Itoa(cmp.Or(o.CPUs, 1)), "-m", strconv.Itoa(cmp.Or(o.MemoryMiB, 1024)),
-		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", initrd, "-append", kernelArgs+" "+o.KernelArgs,
-		"-drive", "if=virtio,format=raw,cache=unsafe,file="+strings.ReplaceAll(disk, ",", ",,"))
-	if o.Tap != "" {
-		qemu.Args = append(qemu.Args, "-netdev", "tap,id=net,script=no,downscript=no,ifname="+o.Tap, "-device", "virtio-net-pci,netdev=net,romfile=")
+		"-smp", strconv.Itoa(cmp.Or(m.CPUs, 1)), "-m", strconv.Itoa(cmp.Or(m.MemoryMiB, 1024)),
+		"-kernel", m.kernel, "-initrd", m.initrd, "-append", kernelArgs+" "+m.KernelArgs, "-drive", "if=virtio,format=raw,"+drive)
+	if m.Tap != "" {
+		qemu.Args = append(qemu.Args, "-netdev", "tap,id=net,script=no,downscript=no,ifname="+m.Tap, "-device", "virtio-net-pci,netdev=net,romfile=")
 	}
 	qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return qemu
+}
+
+// boot runs the calling test in a machine and returns the console output.
+func boot(t *testing.T, o Options) (console string, passed bool) {
+	t.Helper()
+	m := prepare(t, o)
+	ctx, cancel := context.WithTimeout(t.Context(), m.Timeout+time.Minute)
+	defer cancel()
+	qemu := m.command(ctx, t, "cache=unsafe,file="+strings.ReplaceAll(m.disk, ",", ",,"))
 	out, err := combinedOutput(qemu)
 	console = strings.ReplaceAll(string(out), "\r\n", "\n")
 	if err != nil {

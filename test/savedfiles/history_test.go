@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -65,7 +64,7 @@ func TestHistoryOfSaves(t *testing.T) {
 	tier.Long(t)
 	h := startHistory(t)
 	h.create()
-	events := []func(){h.rollback, h.rollback, h.rollback, h.pause, h.pause, h.losePowerInAutosave}
+	events := []func(){h.rollback, h.rollback, h.rollback, h.pause, h.pause, h.losePowerInBackup}
 	for _, memory := range []bool{false, true} {
 		snapshot := func() error {
 			_, err := h.Master.CreateSnapshot(t.Context(), client.SnapshotRequest{SandboxID: h.id, Name: h.id, Memory: &memory})
@@ -170,22 +169,20 @@ func (h *history) fullDisk(save func() error) func() {
 	}
 }
 
-// losePowerInAutosave kills the cubelet and the sandbox during an autosave. The synced files must remain.
-func (h *history) losePowerInAutosave() {
-	const often = "PADDOCK_AUTOSAVE_INTERVAL=3s"
-	began := time.Now()
-	dir, record := h.disk.Sandbox(h.id)
-	h.Spawn("cubelet", "cubelet", often)
-	h.awaitAutosave(dir, began)
-	h.Spawn("cubelet", "cubelet", "PADDOCK_AUTOSAVE_INTERVAL=1000h")
-	h.reconcile("an autosave")
+// losePowerInBackup kills the cubelet and the sandbox while a backup copies it. The synced files must remain.
+func (h *history) losePowerInBackup() {
+	_, record := h.disk.Sandbox(h.id)
 	h.change()
 	h.shell(h.id, "sync")
-	cubelet := h.Spawn("cubelet", "cubelet", often, fail.Variable+"=cubelet.save.pages=crash")
-	h.Eventually("the crash in an autosave", func() bool { return !cubelet.Running() })
+	cubelet := h.Spawn("cubelet", "cubelet", fail.Variable+"=cubelet.save.pages=crash")
+	h.WaitReady()
+	if got := h.Try("backup", "-"); got.Code == 0 {
+		h.t.Error("the backup has succeeded without the sandbox")
+	}
+	h.Eventually("the crash in the copy", func() bool { return !cubelet.Running() })
 	h.Check(record.Kernel.Kill())
 	h.Eventually("the sandbox's end", func() bool { return !record.Kernel.Alive() })
 	h.Spawn("cubelet", "cubelet")
 	h.awaitPaused()
-	h.reconcile("a loss of power during an autosave")
+	h.reconcile("a loss of power during a backup")
 }

@@ -13,10 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/hostdisk"
 	"github.com/paddock-dev/paddock/test/service"
@@ -176,22 +174,16 @@ func (r rig) crash(id string) {
 	r.run("sandbox", "resume", id)
 }
 
-// losePower waits for an autosave, and then kills Paddock and the sandbox.
+// losePower kills Paddock and the sandbox after a sync.
 func (r rig) losePower(id string) {
-	began := time.Now()
-	dir, e := hostdisk.Of(r.t, r.Cluster).Sandbox(id)
-	up := r.Spawn("up", "up", "PADDOCK_AUTOSAVE_INTERVAL=3s")
-	r.awaitAutosave(dir, began)
-	up.Kill()
+	_, e := hostdisk.Of(r.t, r.Cluster).Sandbox(id)
+	r.shell(id, "sync")
+	r.Process("up").Kill()
 	r.Check(e.Kernel.Kill())
 	r.Eventually("the sandbox's end", func() bool { return !e.Kernel.Alive() })
 	r.Spawn("up", "up")
 	r.WaitReady()
 	r.Eventually("the sandbox is paused", func() bool { return strings.Contains(r.Try("sandbox", "info", id).Stdout, "PAUSED") })
-}
-
-func (r rig) awaitAutosave(dir string, after time.Time) {
-	r.Eventually("an autosave", func() bool { return savedstate.LayerTime(savedstate.Autosave(dir)).After(after) })
 }
 
 // tree has the properties of each path.

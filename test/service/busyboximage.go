@@ -8,6 +8,12 @@ import (
 // BusyboxImage pushes a minimal image with sh and the given BusyBox applets, and returns its reference.
 func BusyboxImage(tb testing.TB, registry string, applets ...string) (reference string) {
 	tb.Helper()
+	return Image(tb, registry, "busybox", BusyboxFiles(tb, applets...)...)
+}
+
+// BusyboxFiles returns the files of BusyboxImage.
+func BusyboxFiles(tb testing.TB, applets ...string) []File {
+	tb.Helper()
 	program, err := os.ReadFile(Busybox(tb))
 	must(tb, err)
 	files := []File{
@@ -20,5 +26,5 @@ func BusyboxImage(tb testing.TB, registry string, applets ...string) (reference 
 	for _, name := range applets {
 		files = append(files, File{Name: "bin/" + name, Link: "busybox"})
 	}
-	return Image(tb, registry, "busybox", files...)
+	return files
 }

@@ -38,7 +38,7 @@ func TestDockerOnMicroVM(t *testing.T) {
 func docker(t *testing.T, driver, grant string) *cluster.Cluster {
 	c := cluster.Start(t, cluster.Options{Env: service.DriverEnv(driver,
 		"DEBIAN_MIRROR="+service.DebianMirror(t), "DEBIAN_SECURITY_MIRROR=none", grant,
-		"PADDOCK_RESOLV_CONF="+serveNames(t), "PADDOCK_AUTOSAVE_INTERVAL=1m",
+		"PADDOCK_RESOLV_CONF="+serveNames(t),
 	)})
 	serveRegistry(t, c)
 	shell(t, c, "paddock tpl starter docker --writable-layer-size 2Gi --driver "+driver)

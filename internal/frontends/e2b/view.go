@@ -15,12 +15,21 @@ const (
 	never = "9999-12-31T23:59:59Z"
 )
 
-// statuses lists the master's statuses for each of E2B's states.
+// statuses lists the master's statuses for each of the states that clients see. A pause shows only once it is complete,
+// because a request that is sent during one can be cut off instead of resuming the sandbox.
 var statuses = map[string][]string{
-	stateRunning: {client.SandboxRunning, client.SandboxResuming, client.SandboxRollingBack},
-	statePaused:  {client.SandboxPaused, client.SandboxPausing},
+	stateRunning: {client.SandboxRunning, client.SandboxPausing, client.SandboxResuming, client.SandboxRollingBack},
+	statePaused:  {client.SandboxPaused},
 }
 
+func shownState(s *client.Sandbox) string {
+	if s.Status == client.SandboxPausing {
+		return stateRunning
+	}
+	return stateOf(s)
+}
+
+// stateOf returns the state that decides about calls.
 func stateOf(s *client.Sandbox) string {
 	if !s.Idle && (s.Status == client.SandboxPaused || s.Status == client.SandboxPausing) {
 		return statePaused
@@ -72,7 +81,7 @@ type listedSandbox struct {
 func listedOf(s *client.Sandbox, alias string) listedSandbox {
 	out := listedSandbox{
 		connection: connectionOf(s), StartedAt: s.CreatedAt, EndAt: s.EndAt, MilliCPU: s.MilliCPU, DiskSizeMB: s.DiskBytes >> 20,
-		Metadata: s.Labels, State: stateOf(s),
+		Metadata: s.Labels, State: shownState(s),
 	}
 	for _, m := range s.NamedVolumes {
 		if m.Downloads == nil {

@@ -62,14 +62,11 @@ func (svc *Service) planRepair(ctx context.Context, c sandbox.Copy) (source copi
 	if err == nil {
 		_, err = svc.Copies.Responsive(ctx, source.Holder)
 	}
-	if err != nil || source.Sandbox.State != sandbox.Running {
-		return source, u, err
-	}
-	reported, err := svc.Copies.AskHost(ctx, source.Holder, source.Sandbox.ID)
-	if at := reported.GetAutosavedAt(); err == nil && (at == nil || at.AsTime().Before(c.AsOf)) {
+	u.Autosave = source.Sandbox.State == sandbox.Running
+	if err == nil && u.Autosave && source.Sandbox.Options.Throwaway {
 		err = errInUse
 	}
-	return source, copies.UploadOptions{Autosave: true}, err
+	return source, u, err
 }
 
 // Verifier checks and repairs many copies, and checks what they share only once. It is safe for concurrent use.

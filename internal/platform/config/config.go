@@ -254,7 +254,7 @@ type Cubelet struct {
 	CapacityCPUMilli  int           `yaml:"capacity_cpu_milli" env:"PADDOCK_CAPACITY_CPU_MILLI" doc:"upper bound on the CPU that this host offers, before overcommit, in thousandths of a core; 0: none"`
 	CapacityMemoryMiB int           `yaml:"capacity_memory_mib" env:"PADDOCK_CAPACITY_MEMORY_MIB" doc:"upper bound on the memory that this host offers, before overcommit; 0: none"`
 	TemplateCacheMiB  int           `yaml:"template_cache_mib" env:"PADDOCK_TEMPLATE_CACHE_MIB" doc:"size limit of the on-demand templates on this host, in MiB; 0: half of the file system; unused templates are also evicted when the disk runs low"`
-	AutosaveInterval  time.Duration `yaml:"autosave_interval" env:"PADDOCK_AUTOSAVE_INTERVAL" doc:"interval at which the files of running sandboxes are saved, so that they can be copied to the object store, and so that microVMs keep them in a crash; each save briefly freezes the sandbox; 0: never"`
+	AutosaveInterval  time.Duration `yaml:"autosave_interval" env:"PADDOCK_AUTOSAVE_INTERVAL" doc:"interval at which the changed files and volumes of a running sandbox are copied to the object store, if master.durable_state is in effect; each copy freezes the sandbox while they are read; 0: never"`
 	Subnet            string        `yaml:"subnet" env:"PADDOCK_SANDBOX_SUBNET" doc:"IPv4 subnet for sandboxes, /16 to /24; it must not overlap the host's networks"`
 	NetworkPool       int           `yaml:"network_pool" env:"PADDOCK_NETWORK_POOL" doc:"number of network namespaces to create in advance, each using one address of the subnet; 0: create them on demand"`
 	ResolvConf        string        `yaml:"resolv_conf" env:"PADDOCK_RESOLV_CONF" doc:"file that lists the name servers for sandboxes that name none"`

@@ -118,6 +118,7 @@ func Default() Config {
 			CreateConcurrency: 100,
 			MaxSandboxes:      256,
 			HeartbeatInterval: 2 * time.Second,
+			AutosaveInterval:  3 * time.Minute,
 			MicroVM:           MicroVM{Accel: "kvm", BootedTemplates: 16, QEMU: defaultQEMU},
 			StartTimeout:      30 * time.Second,
 			Warm:              Warm{AutoCheckpoints: true, MaxPerTemplate: 4, MinPerTemplate: 1, MaxTotal: 16, MemoryMiB: 8192},

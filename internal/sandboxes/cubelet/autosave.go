@@ -8,16 +8,20 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
-// autosave replaces the autosave of s. It skips a sandbox that is busy or throwaway, or whose driver cannot save.
+// autosave replaces the autosave of a lasting sandbox that would otherwise lose its files in a crash. It skips one that is busy.
 func (c *Cubelet) autosave(ctx context.Context, s *Runner) error {
 	if ctx.Err() != nil || !s.opMu.TryLock() {
 		return ctx.Err()
 	}
 	defer s.opMu.Unlock()
-	if _, current, replaced := s.observe(); current != running || replaced || !s.can.SavesFiles || s.spec.Throwaway {
+	if e, current, replaced := s.observe(); current != running || replaced || e.Protected || !s.hasAutosaves() {
 		return nil
 	}
 	return ignore.Error(c.writeAutosave(ctx, s, func() error { return nil }), fault.Unsupported)
+}
+
+func (s *Runner) hasAutosaves() bool {
+	return s.env.cfg.Cubelet.AutosaveInterval != 0 && s.can.SavesFiles && !s.spec.Throwaway
 }
 
 // writeAutosave also calls whileFrozen, after the files are read. The caller holds s.opMu.

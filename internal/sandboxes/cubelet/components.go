@@ -15,7 +15,7 @@ import (
 
 // initComponents connects the parts of the cubelet.
 func (c *Cubelet) initComponents() {
-	c.saved = statestore.Boxes{Journal: c.journal, Log: c.log, Autosaves: c.cfg.Cubelet.AutosaveInterval != 0}
+	c.saved = statestore.Boxes{Journal: c.journal, Log: c.log}
 	c.ledger.snapshots = statestore.Snapshots{
 		Dir: filepath.Join(c.dir, "snapshots"), NodeID: c.cfg.Cubelet.NodeID, Log: c.log, Mu: c.ledger, Go: c.wg.Go,
 		ChangedLocked: func() {
@@ -55,6 +55,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	c.wg.Go(func() { c.cores.Run(ctx, c.log) })
 	c.wg.Go(func() { c.nets.KeepSpares(ctx, cfg.NetworkPool) })
 	start(c.egress.Run)
+	start(c.serveBackups)
 	for _, s := range c.ledger.runners() {
 		c.verifyOrigin(s)
 	}

@@ -148,7 +148,7 @@ func (s *Runner) releaseRuntime(ctx context.Context) error {
 		return errors.Join(os.RemoveAll(filepath.Join(s.boxDir(), "runtime")),
 			os.RemoveAll(s.guestDir()), os.RemoveAll(s.env.saved.Origin(s.boxID)))
 	})
-	parts.Go(func() error { return os.RemoveAll(s.env.saved.LastPause(s.boxID)) })
+	parts.Go(func() error { return os.RemoveAll(filepath.Join(s.boxDir(), "last-pause")) }) // of a sandbox that 0.6.0 woke
 	parts.Go(func() error { return s.env.saved.RemoveAutosave(s.boxID) })
 	if s.box.ID != s.boxID { // a resume may have failed before it emptied its standby's directory
 		parts.Go(func() error { return s.env.journal.Remove(s.box.ID) })

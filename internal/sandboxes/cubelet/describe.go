@@ -47,11 +47,6 @@ func (s *Runner) Describe() *hostpb.Sandbox {
 	for _, v := range s.spec.Volumes {
 		m.VolumeIds = append(m.VolumeIds, v.ID)
 	}
-	if s.env.saved.Autosaves && s.state == running {
-		if at := s.env.saved.AutosavedAt(s.boxID); !at.IsZero() {
-			m.AutosavedAt = timestamppb.New(at)
-		}
-	}
 	if k := s.status.Saved; k != nil {
 		m.KeptBytes = k.Bytes
 		m.WithMemory = k.WithMemory

@@ -113,6 +113,15 @@ func (d hookedVM) Diff(ctx context.Context, id, path string, limit int64) error 
 	return observeDiff(id, func() error { return d.Driver.Diff(ctx, id, path, limit) })
 }
 
+// Unprotect makes the cubelet ignore the journal of a sandbox's files.
+func (c *Cubelet) Unprotect(id string) {
+	s, _ := c.Find(id)
+	s.opMu.Lock()
+	defer s.opMu.Unlock()
+	s.update(func() { s.status.Protected = false })
+	_ = c.journal.Put(s.entry())
+}
+
 // Autosave saves the files of a sandbox now.
 func (c *Cubelet) Autosave(ctx context.Context, id string) error {
 	s, err := c.Find(id)

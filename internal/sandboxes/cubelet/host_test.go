@@ -1,7 +1,6 @@
 package cubelet_test
 
 import (
-	"archive/tar"
 	"errors"
 	"fmt"
 	"os"
@@ -17,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/test/testkit"
@@ -73,26 +71,6 @@ func TestMachineShutdownPausesSandboxes(t *testing.T) {
 	}
 }
 
-func (f *fixture) autosaveHas(id, name string) bool {
-	path := savedstate.Autosave(f.path("sandboxes", id))
-	if area := path; savedstate.IsDir(area) {
-		path = filepath.Join(f.t.TempDir(), "layer")
-		if _, err := packs.WriteLayer(f.ctx(), area, path, 0); err != nil {
-			return false // it was replaced meanwhile
-		}
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer file.Close()
-	for r := tar.NewReader(file); ; {
-		if h, err := r.Next(); err != nil || strings.HasSuffix(h.Name, name) {
-			return err == nil
-		}
-	}
-}
-
 // losePower stops the cubelet, which leaves its sandboxes running, and kills one of them.
 func (f *fixture) losePower(id string) {
 	f.t.Helper()
@@ -101,16 +79,16 @@ func (f *fixture) losePower(id string) {
 	check(f.t, errors.Join(kernel.Kill(), kernel.Wait(f.ctx())))
 }
 
-func TestAutosaveSurvivesAPowerLoss(t *testing.T) {
+// As if its runtime were that of an earlier release.
+func TestAutosaveOfASandboxWithoutAJournalSurvivesAPowerLoss(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.cfg.Cubelet.OnStop, f.cfg.Cubelet.AutosaveInterval = "keep", 200*time.Millisecond
 	id := f.open().withImage().create(counterRequest()).GetSandboxId()
-	check(t, errors.Join(f.write(id, "/root/file", []byte("saved")), f.write(id, "/root/marker", nil)))
-	testkit.Eventually(t, "the autosave has the files", func() bool { return f.autosaveHas(id, "root/marker") })
-
-	// The second power loss comes before the next autosave is due.
-	f.cfg.Cubelet.AutosaveInterval = time.Hour
+	check(t, f.write(id, "/root/file", []byte("saved")))
+	written := time.Now()
+	f.cube.Unprotect(id)
+	testkit.Eventually(t, "an autosave", func() bool { return savedstate.LayerTime(savedstate.Autosave(f.path("sandboxes", id))).After(written) })
 	for generation := range int64(2) {
 		f.losePower(id)
 		if state := f.open().state(id); state != isPaused {

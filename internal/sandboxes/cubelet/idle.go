@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"os"
 	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -153,18 +151,6 @@ func (l *ledger) reportIdleLocked() map[string]int64 {
 		}
 	}
 	return idle
-}
-
-// keepLastPause keeps the state that s wakes from for backups, unless its origin does, or that would take
-// reserved disk space. The caller holds s.opMu.
-func (s *Runner) keepLastPause() {
-	_ = os.RemoveAll(s.env.saved.LastPause(s.boxID)) // backups ignore what remains
-	if s.spec.IdlePause <= 0 || len(s.spec.Volumes) > 0 || s.filesOnly || s.env.saved.HasOwnOrigin(s.boxID) {
-		return
-	}
-	if s.ledger.diskLeft(room.Autosave) >= s.status.Saved.Bytes {
-		_ = s.env.saved.LinkLastPause(s.boxID, s.status.Saved, s.status.Kernel) // a backup reports that it is missing
-	}
 }
 
 var errInUseAgain = errors.New("it is in use again")

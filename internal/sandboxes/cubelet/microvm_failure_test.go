@@ -7,12 +7,10 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -21,7 +19,6 @@ func TestMicroVMFailures(t *testing.T) {
 	tier.Slice(t)
 	t.Parallel()
 	f := newVMFixture(t)
-	f.cfg.Cubelet.AutosaveInterval = time.Hour // a resume makes the first
 	check(t, errors.Join(os.MkdirAll(f.path(), 0o700), unix.Mount("tmpfs", f.path(), "tmpfs", 0, "size=4g")))
 	t.Cleanup(func() {
 		f.stop()
@@ -45,10 +42,7 @@ func (f *fixture) mustResumeFromFiles(id string, generation int64) {
 }
 
 func vmCrash(t *testing.T, f *fixture) {
-	unsaved, id := f.createWithNote(), f.createWithNote()
-	check(t, unix.Kill(f.cube.KernelPID(unsaved), unix.SIGKILL))
-	f.awaitExit(unsaved, sandbox.ExitCrashed)
-
+	id := f.createWithNote()
 	pid := f.cube.KernelPID(id)
 	f.cube.AfterDiff(id, func() { check(t, unix.Kill(pid, unix.SIGKILL)) })
 	wantFault(t, "a crash during a pause", f.pause(id, 2, true), fault.MemoryImageDamaged)

@@ -89,7 +89,6 @@ func (s *Runner) restore(ctx context.Context) error {
 	if err := s.initGuest(ctx); err != nil {
 		return err
 	}
-	s.keepLastPause()
 	s.update(func() {
 		s.status.Phase = ""
 		s.status.Saved = nil

@@ -78,6 +78,7 @@ type guarded struct {
 	disk       diskUse
 	idle       idleTimer
 	savedUse   savedUse
+	changes    changes
 	steps      map[string]time.Duration
 	waiters    int     // callers waiting for the create
 	reserved   bool    // its size counts against the host's capacity

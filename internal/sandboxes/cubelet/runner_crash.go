@@ -28,12 +28,13 @@ func (s *Runner) protect(ctx context.Context) error {
 		now := s.source != nil && !s.source.Cached && !savedstate.IsPacked(s.env.saved.Origin(s.boxID))
 		err = s.driver.Protect(ctx, s.box, now)
 	}
-	s.update(func() { s.status.Protected = err == nil })
+	quietUntil := s.endOfQuiet()
+	s.update(func() { s.status.Protected, s.changes.quietUntil = err == nil, quietUntil })
 	unsupported := errors.Is(err, errors.ErrUnsupported)
 	switch {
 	case err != nil && !unsupported:
 		return err
-	case !s.spec.Throwaway && (unsupported || s.env.saved.Autosaves):
+	case !s.spec.Throwaway && unsupported:
 		return s.env.saved.SeedAutosave(s.boxID, s.source)
 	}
 	return nil

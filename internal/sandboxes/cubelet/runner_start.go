@@ -372,9 +372,9 @@ func (s *Runner) awaitReady(ctx context.Context) error {
 }
 
 // record journals a step of the start of s. A new sandbox leaves the fsync to syncSoon. One with saved
-// state or an autosave does not, because those must be found again.
+// state does not, because that must be found again.
 func (s *Runner) record() error {
-	if s.source != nil && (s.source.Paused || s.env.saved.Autosaves) {
+	if s.source != nil && s.source.Paused {
 		return s.env.journal.Put(s.entry())
 	}
 	return s.env.journal.PutNoSync(s.entry())

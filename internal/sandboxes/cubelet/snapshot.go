@@ -50,7 +50,7 @@ func (c *Cubelet) Snapshot(
 	default:
 		snap = c.ledger.snapshots.BeginLocked(id, s.spec, withMemory, record)
 		if withMemory && clones > 0 {
-			snap.NoLayer = s.state == running && !c.saved.Autosaves // a clone's first autosave is the layer
+			snap.NoLayer = s.state == running
 			c.warm.expectClonesLocked(s.entry(), clones)
 		}
 	}
@@ -120,15 +120,21 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore
 // maxSnapshotAttempts lets a snapshot lack space for its list of files, its memory and its files in turn.
 const maxSnapshotAttempts = 4
 
+// copyWriter returns the writer of a copy of the running sandbox s, once the disk has the space that is known to be needed.
+func (c *Cubelet) copyWriter(ctx context.Context, s *Runner, frozen *frozenCopy) (statestore.Writer, error) {
+	writer, need := s.incrementalWriter(ctx), s.measure()
+	if writer.Packing != nil { // It writes only what has changed, and finds that out during the freeze.
+		need = 0
+		writer.Packing.Room = func(bytes int64) error { return frozen.claim(ctx, bytes) }
+	}
+	return writer, c.ledger.claimBytes(ctx, copyOf(s, room.Snapshot, need))
+}
+
 // saveSnapshot makes one attempt to save the running sandbox s as snap.
 func (c *Cubelet) saveSnapshot(ctx context.Context, s *Runner, snap *statestore.Snapshot, frozen *frozenCopy) (savedstate.State, error) {
 	saved, err := snap.Save(func(draft string) (savedstate.State, error) {
-		writer, need := s.incrementalWriter(ctx), s.measure()
-		if writer.Packing != nil { // It writes only what has changed, and finds that out during the freeze.
-			need = 0
-			writer.Packing.Room = func(bytes int64) error { return frozen.claim(ctx, bytes) }
-		}
-		if err := c.ledger.claimBytes(ctx, copyOf(s, room.Snapshot, need)); err != nil {
+		writer, err := c.copyWriter(ctx, s, frozen)
+		if err != nil {
 			return savedstate.State{}, err
 		}
 		writer.SkipLayer = snap.NoLayer

@@ -10,7 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/test/testkit"
@@ -145,17 +144,6 @@ func TestParentSurvivesFailedFork(t *testing.T) {
 		t.Fatalf("the snapshot: %v", err)
 	}
 	check(t, f.write(parent, "/root/note", []byte("alive")))
-}
-
-func TestCloneStartsWithAnAutosave(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	f.cfg.Cubelet.AutosaveInterval = 100 * runtimetest.StepTimeout
-	f.open().withImage()
-	clone := f.create(cloneRequest(f.snapshotForClones(f.create(request()).GetSandboxId())))
-	_, err := os.Stat(savedstate.Autosave(f.path("sandboxes", clone.GetSandboxId())))
-	check(t, err)
-	f.dropSnapshot(f.cube.Snapshots()[0].GetSnapshotId())
 }
 
 func TestUnusableStandbyIsReplaced(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/id"
@@ -29,7 +28,6 @@ func (f *fixture) afterCapture(save func() error, do func()) {
 }
 
 func runsWhileSaveIsSealed(t *testing.T, f *fixture) {
-	f.cfg.Cubelet.AutosaveInterval = 24 * time.Hour
 	box, snapshot := f.open().withImage().createWithNote(), id.New("snap-")
 	dir := f.path("sandboxes", box)
 	f.afterCapture(func() error { return f.cube.Autosave(f.ctx(), box) }, func() {

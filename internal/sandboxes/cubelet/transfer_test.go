@@ -22,6 +22,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/transfer"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -184,16 +185,13 @@ func TestSandboxMovesWithItsVolumeAndReturns(t *testing.T) {
 func TestAutosaveIncludesVolumesAndSurvivesFailedInstalls(t *testing.T) {
 	t.Parallel()
 	a, b, store, volume := newFixture(t), newFixture(t), newStateStore(t), id.New(sandbox.VolumePrefix)
-	a.cfg.Cubelet.AutosaveInterval = 24 * time.Hour
 	box := a.open().withImage().create(volumeRequest("runsc", volume, true)).GetSandboxId()
 	check(t, a.pause(box, 2, false))
-	check(t, a.resume(box, 3)) // makes the first autosave
+	check(t, a.resume(box, 3))
 	check(t, a.write(box, "/root/note", []byte("saved")))
 	check(t, a.write(box, "/work/space/note", []byte("saved")))
 	saved := store.upload(a, transfer.Autosave, box, 3)
-	if got, err := a.get(box); err != nil || !got.GetAutosavedAt().AsTime().Equal(saved.SavedAt) {
-		t.Errorf("%v, %v; the copy is of %v", got, err, saved.SavedAt)
-	}
+	autosave := savedstate.Autosave(a.path("sandboxes", box))
 	check(t, a.write(box, "/work/space/note", []byte("later")))
 
 	chunk := store.chunks()[0]
@@ -207,8 +205,8 @@ func TestAutosaveIncludesVolumesAndSurvivesFailedInstalls(t *testing.T) {
 	check(t, os.Rename(store.dir, store.dir+".away"))
 	_, err = store.tryUpload(a, transfer.Autosave, box, 3)
 	wantFault(t, "an upload without the store", err, fault.StoreUnavailable)
-	if got, err := a.get(box); err != nil || !got.GetAutosavedAt().AsTime().Equal(saved.SavedAt) {
-		t.Errorf("the sandbox was frozen in vain: %v, %v", got, err)
+	if now := savedstate.Autosave(a.path("sandboxes", box)); now != autosave {
+		t.Errorf("the sandbox was frozen in vain for %s", now)
 	}
 	check(t, os.Rename(store.dir+".away", store.dir))
 	a.mustRead(box, "/work/space/note", "later")
@@ -234,7 +232,7 @@ func TestAutosaveIncludesVolumesAndSurvivesFailedInstalls(t *testing.T) {
 func TestAnAutosaveOfARecordingMarksItsEgressLog(t *testing.T) {
 	t.Parallel()
 	a, b, store := newFixture(t), newFixture(t).open().withImage(), newStateStore(t)
-	a.cfg.Cubelet.OnStop, a.cfg.Cubelet.AutosaveInterval = "keep", 24*time.Hour
+	a.cfg.Cubelet.OnStop = "keep"
 	r := volumeRequest("runsc", id.New(sandbox.VolumePrefix), true)
 	r.Volumes[0].Target, r.Downloads = "", &hostpb.Downloads{Task: "task"}
 	box := a.open().withImage().create(r).GetSandboxId()
@@ -246,7 +244,7 @@ func TestAnAutosaveOfARecordingMarksItsEgressLog(t *testing.T) {
 		}
 	}
 	check(t, a.pause(box, 2, false))
-	check(t, a.resume(box, 3)) // makes the first autosave
+	check(t, a.resume(box, 3))
 	wantMark(a, "after a pause", false)
 	check(t, store.install(b, store.upload(a, transfer.Autosave, box, 3), 3))
 	wantMark(b, "on another host", true)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"path/filepath"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -156,22 +157,29 @@ func (u *upload) addPaused(ctx context.Context, _ *Runner, e journal.Entry) erro
 	return u.describeSandbox(e, source)
 }
 
-// addAutosave adds the latest autosave. For a sandbox with volumes it makes a new one, and copies them
-// during the same freeze.
+// addAutosave makes an autosave, and copies the sandbox's volumes during the same freeze.
 func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) error {
 	c := u.c
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
-	if _, current, replaced := s.observe(); replaced || current != running || c.saved.AutosavedAt(e.BoxID()).IsZero() {
-		return fault.New(fault.StateConflict, "sandbox %s has no autosave", e.ID)
+	if _, current, replaced := s.observe(); replaced || current != running || !s.hasAutosaves() {
+		return fault.New(fault.StateConflict, "sandbox %s has no autosaves", e.ID)
 	}
-	if len(e.Volumes) > 0 {
-		// An interrupted runtime command could leave the sandbox frozen, so only the copy follows ctx.
-		frozen := frozenCopy{s: s, kind: room.Autosave}
-		if err := c.writeAutosave(c.baseCtx, s, func() error { return u.addAttachedVolumes(ctx, s, &frozen) }); err != nil {
-			_ = frozen.claimForRetry(ctx) // The master repeats the upload, and err already says what is lacking.
-			return err
-		}
+	u.State.SavedAt = timestamppb.Now()
+	s.noteVolumeWrites()
+	frozen := frozenCopy{s: s, kind: room.Autosave}
+	addVolumes := func() error {
+		return s.copyVolumes(ctx, &frozen, func(id, draft string) error {
+			defer removeDraft(draft)
+			return u.addImage(id, draft)
+		})
+	}
+	// An interrupted runtime command could leave the sandbox frozen, so only the copy follows ctx.
+	err := c.writeAutosave(c.baseCtx, s, addVolumes)
+	s.update(func() { s.changes.copiedAt = time.Now() })
+	if err != nil {
+		_ = frozen.claimForRetry(ctx) // The master repeats the upload, and err already says what is lacking.
+		return err
 	}
 	files := c.saved.Autosave(e.BoxID())
 	if err := statestore.VerifyFiles(ctx, files, savedstate.IsDir(files)); err != nil {
@@ -182,33 +190,6 @@ func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) er
 	}
 	e.Saved = &savedstate.State{Token: e.AccessToken}
 	return u.describeSandbox(e, nil)
-}
-
-func (u *upload) addAttachedVolumes(ctx context.Context, s *Runner, frozen *frozenCopy) error {
-	c := u.c
-	for _, m := range s.spec.Volumes {
-		draft, at := c.volumes.DraftPath(), c.roots.VolumePath(s.box.ID, m.ID)
-		if s.can.Machine && m.Target != "" {
-			at = "" // the host has not mounted it
-		}
-		copyVolume := func() error {
-			return c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return frozen.claim(ctx, bytes) })
-		}
-		var err error
-		if m.Target == "" { // The egress proxy finishes a download even while its sandbox is frozen.
-			err = volume.WhileUnchanged(at, copyVolume)
-		} else {
-			err = copyVolume()
-		}
-		if err == nil {
-			err = u.addImage(m.ID, draft)
-		}
-		removeDraft(draft)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (u *upload) describeSandbox(e journal.Entry, source *statestore.Source) error {

@@ -56,6 +56,33 @@ func (s *Runner) attachVolume(ctx context.Context, m volume.Mount) error {
 	return err
 }
 
+// copyVolumes copies each writable volume of the frozen sandbox s to a draft, which take must remove.
+func (s *Runner) copyVolumes(ctx context.Context, frozen *frozenCopy, take func(id, draft string) error) error {
+	for _, m := range s.spec.Volumes {
+		draft, at := s.env.volumes.DraftPath(), s.env.roots.VolumePath(s.box.ID, m.ID)
+		if s.can.Machine && m.Target != "" {
+			at = "" // the host has not mounted it
+		}
+		copyVolume := func() error {
+			return s.env.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return frozen.claim(ctx, bytes) })
+		}
+		var err error
+		if m.Target == "" { // The egress proxy finishes a download even while its sandbox is frozen.
+			err = volume.WhileUnchanged(at, copyVolume)
+		} else {
+			err = copyVolume()
+		}
+		if err != nil {
+			removeDraft(draft)
+			return err
+		}
+		if err := take(m.ID, draft); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // closeDisks leaves the lent volumes to the runtime.
 func (s *Runner) closeDisks() {
 	for _, disk := range s.box.Disks {

@@ -12,6 +12,7 @@ type Options struct {
 	PausedRetention int64         `json:"paused_retention"` // in seconds; 0: a pause by its timeout lasts forever
 	Namespace       string        `json:"namespace"`        // the queue in which its create took turns
 	Origin          SnapshotID    `json:"snapshot_id"`      // the snapshot that it was created from, even after a rollback to another
+	Throwaway       bool          `json:"throwaway"`
 	Volumes         []VolumeMount `json:"named_volumes"`
 	E2B             *E2BOptions   `json:"e2b"` // nil unless it was created through E2B's API
 }

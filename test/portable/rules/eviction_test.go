@@ -220,13 +220,13 @@ func backupReportsEvictions(c *cluster, all ...sleeper) {
 		IDs []string `json:"evicted_ids"`
 	}
 	archive := func() string { return filepath.Join(c.t.TempDir(), "archive") }
-	c.Check(json.Unmarshal([]byte(c.Must("backup", "--strict", "-o", "json", archive())), &report))
+	c.Check(json.Unmarshal([]byte(c.Must("backup", "-o", "json", archive())), &report))
 	if want := []string{all[0].id, all[1].id, all[2].id}; !slices.Equal(report.IDs, want) {
 		c.t.Errorf("the backup reports %q, want %q", report.IDs, want)
 	}
 	manifest := c.manifest(all[1].id)
 	c.Check(os.Rename(manifest, manifest+".away"))
-	c.refusesWith(all[1].id, "backup", "--strict", archive())
+	c.refusesWith(all[1].id, "backup", archive())
 	c.Check(os.Rename(manifest+".away", manifest))
 	c.soon("verify")
 

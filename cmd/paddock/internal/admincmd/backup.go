@@ -20,18 +20,19 @@ func BackupCommand(a *cli.App) *cobra.Command {
 	var strict bool
 	c := &cobra.Command{
 		Use: "backup FILE", Short: "Save this machine's state in an archive", Args: cli.Args(1, 1),
-		Long: `Save this machine's SQLite database, secrets, configuration, artifacts, Revisions, paused
-sandboxes, snapshots and volumes in a new file, or with "-" on standard output. Paddock may be
-running. Use the server's configuration, environment and user.
+		Long: `Save this machine's SQLite database, secrets, configuration, artifacts, Revisions, sandboxes,
+snapshots and volumes in a new file, or with "-" on standard output. Paddock may be running. Use the
+server's configuration, environment and user.
 
-A running sandbox and its volumes are not included, so pause it first. The exception is a sandbox
-that pauses itself when idle and has no writable volume: the archive has its last pause. A MySQL
-database and an S3 bucket are not included either. A warning names everything that is left out. The
-files, memory and volumes of each saved sandbox are all from the same moment.
+A running sandbox is frozen while its files and volumes are copied, so they are all from the same
+moment. The command fails if a sandbox, a snapshot or a volume cannot be saved.
+
+A MySQL database, an S3 bucket, mounted directories of the host and running throwaway sandboxes are
+never included. A warning names them.
 
 The archive holds every secret unencrypted, and only its owner can read it.`,
 		Example: `  paddock backup /backup/paddock.tar.zst
-  paddock backup --strict - | ssh vault 'cat > paddock.tar.zst'`,
+  paddock backup - | ssh vault 'cat > paddock.tar.zst'`,
 		RunE: func(c *cobra.Command, args []string) error {
 			l, err := a.Load()
 			if err != nil {
@@ -51,7 +52,7 @@ The archive holds every secret unencrypted, and only its owner can read it.`,
 			return a.Show(m, func(w io.Writer) { cli.Printf(w, "Saved %s in %s.\n", contents(m), args[0]) })
 		},
 	}
-	c.Flags().BoolVar(&strict, "strict", false, "fail instead of leaving out a sandbox, a snapshot or a volume")
+	c.Flags().BoolVar(&strict, "strict", true, "fail if a sandbox, a snapshot or a volume cannot be saved; with =false, warn instead")
 	return c
 }
 
@@ -101,8 +102,8 @@ func contents(m backup.Manifest) string {
 		what = "the database and files"
 	}
 	var notes string
-	if n := len(m.AsOfLastPause); n > 0 {
-		notes = fmt.Sprintf(", of which as of their last pause: %d", n)
+	if n := len(m.WithoutMemory); n > 0 {
+		notes = fmt.Sprintf(", of which running and saved without memory: %d", n)
 	}
 	if m.Evicted > 0 {
 		notes += fmt.Sprintf(", evicted to the object store: %d", m.Evicted)

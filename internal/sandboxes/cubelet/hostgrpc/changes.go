@@ -12,15 +12,19 @@ import (
 
 // ListSandboxes returns the sandboxes and the volumes on the host.
 func (s *Server) ListSandboxes(_ context.Context, r *hostpb.ListSandboxesRequest) (*hostpb.ListSandboxesResponse, error) {
-	resp, f := &hostpb.ListSandboxesResponse{Sandboxes: s.c.List(), Machine: string(s.c.Machine())}, r.GetFilter()
+	list, f := s.c.List, r.GetFilter()
+	if f.GetAutosaved() {
+		list = s.c.ListForAutosaves
+	}
+	resp := &hostpb.ListSandboxesResponse{Sandboxes: list(), Machine: string(s.c.Machine())}
 	if f == nil || f.GetVolumes() {
 		resp.Volumes = s.c.Volumes()
 	}
-	if f != nil {
+	if f != nil && !f.GetAutosaved() {
 		ids := slices.Sorted(slices.Values(f.GetSandboxIds()))
 		resp.Sandboxes = slices.DeleteFunc(resp.Sandboxes, func(m *hostpb.Sandbox) bool {
 			_, named := slices.BinarySearch(ids, m.GetSandboxId())
-			return !named && (!f.GetAutosaved() || m.GetAutosavedAt() == nil)
+			return !named
 		})
 	}
 	return resp, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
-// Autosaver saves the files of all running sandboxes, one at a time.
+// Autosaver offers an autosave to all running sandboxes, one at a time.
 type Autosaver struct {
 	Interval  time.Duration // from the end of one pass to the next; 0 disables autosaves
 	Log       *slog.Logger

@@ -135,7 +135,7 @@ func (m *machine) call(ctx context.Context, r vminit.Request, data streams) (las
 			}
 		}
 		for in := vminit.NewReader(conn); err == nil && (last.ID != r.ID || !last.Done); {
-			if r.Op == vminit.OpFreeze || r.Op == vminit.OpDiff {
+			if r.Op == vminit.OpFreeze || r.Op == vminit.OpDiff || r.Op == vminit.OpSalvage {
 				_ = conn.SetReadDeadline(time.Now().Add(maxSilence)) // fails only if the read does
 			}
 			if last, err = vminit.Receive[vminit.Reply](in); err == nil && last.ID == r.ID { // others belong to a canceled call
@@ -147,9 +147,14 @@ func (m *machine) call(ctx context.Context, r vminit.Request, data streams) (las
 	return last, err
 }
 
+// initError is a failure that init has reported.
+type initError string
+
+func (e initError) Error() string { return string(e) }
+
 func (s streams) receive(r vminit.Reply, in io.Reader) error {
 	if r.Error != "" {
-		return errors.New(fault.ClipEnd(r.Error, 600))
+		return initError(fault.ClipEnd(r.Error, 600))
 	}
 	_, outErr := cmp.Or(s.stdout, io.Discard).Write(r.Stdout)
 	_, errErr := cmp.Or(s.stderr, io.Discard).Write(r.Stderr)

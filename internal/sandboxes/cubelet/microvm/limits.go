@@ -23,6 +23,8 @@ type shape struct {
 
 	RAMBytes int64 `json:"ram_bytes"`
 	CPUs     int64 `json:"cpus"`
+	// Journal is false for memory of 0.6.0 or earlier, whose writable disk is unusable after a crash.
+	Journal bool `json:"journal,omitempty"`
 }
 
 func shapeOf(s runtime.Sandbox) shape {
@@ -40,7 +42,7 @@ func shapeOf(s runtime.Sandbox) shape {
 	}
 	return shape{
 		MemBytes: s.MemBytes, WritableBytes: s.WritableBytes, CPULimit: max(1, s.CPUs()), Volumes: len(s.Disks), ReadOnly: readOnly,
-		RAMBytes: ram/unit*unit + cpus*unit, CPUs: cpus,
+		RAMBytes: ram/unit*unit + cpus*unit, CPUs: cpus, Journal: true,
 	}
 }
 

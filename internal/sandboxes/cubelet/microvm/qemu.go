@@ -84,11 +84,14 @@ func (c *commandLine) path(f *os.File) string { return fmt.Sprint("/proc/self/fd
 // addDisks adds the template, the writable disk and the volumes, with placeholders for those that are absent.
 // A write that the host has no room for stops the machine, because its kernel would discard the data.
 // No disk has cache.direct: a guest can change a page during its write, and Btrfs may then store a wrong checksum.
-func (c *commandLine) addDisks(r record, volumes []runtime.Disk) {
+func (c *commandLine) addDisks(r record, volumes []runtime.Disk, throwaway bool) {
 	c.add("-blockdev", "file,node-name=template,filename=%s,locking=off,read-only=on", c.set(c.own(os.Open(r.Template))))
 	c.add("-device", "virtio-blk-pci,drive=template,addr=1,num-queues=1")
-	// The disk does not outlive the process, so flushing it would gain nothing.
-	c.add("-blockdev", "file,node-name=disk,filename=%s,locking=off,discard=unmap,cache.no-flush=on", c.set(c.own(os.OpenFile(r.Disk, os.O_RDWR, 0))))
+	noFlush := ""
+	if throwaway {
+		noFlush = ",cache.no-flush=on"
+	}
+	c.add("-blockdev", "file,node-name=disk,filename=%s,locking=off,discard=unmap%s", c.set(c.own(os.OpenFile(r.Disk, os.O_RDWR, 0))), noFlush)
 	writable := "disk"
 	if r.Backing != "" {
 		writable = "overlay"
@@ -110,15 +113,18 @@ func (c *commandLine) addDisks(r record, volumes []runtime.Disk) {
 	}
 }
 
-// addLinks adds the network and the serial ports. The offloads that depend on the host's kernel are off, so
-// that a machine can move.
-func (c *commandLine) addLinks(m *machine, tap, log *os.File) {
+// addNetwork turns off the offloads that depend on the host's kernel, so that a machine can move.
+func (c *commandLine) addNetwork(m *machine, tap *os.File) {
 	c.add("-netdev", "tap,id=net,fd=%d", c.pass(tap))
 	offloads := "guest_ufo=off,host_ufo=off"
 	if m.driver.Host.Complete {
 		offloads += ",guest_uso4=off,guest_uso6=off,host_uso=off"
 	}
 	c.add("-device", "virtio-net-pci,netdev=net,addr=3,romfile=,%s", offloads)
+}
+
+// addPorts adds the serial ports and the monitor.
+func (c *commandLine) addPorts(m *machine, log *os.File) {
 	output := c.set(log)
 	c.add("-chardev", "file,id=console,path=%s,append=on", output)
 	c.add("-serial", "chardev:console")
@@ -152,8 +158,11 @@ func (st *start) launch(ctx context.Context, from *image, volumes []runtime.Disk
 	log := c.own(openLog(st.sandbox.Log))
 	c.add("-name", "%s", st.dir) // leak detection looks for this path
 	c.add("-smp", "%d", st.record.Shape.CPUs)
-	c.addDisks(st.record, volumes)
-	c.addLinks(st.machine, st.tap, log)
+	c.addDisks(st.record, volumes, st.sandbox.Throwaway)
+	if !st.salvage {
+		c.addNetwork(st.machine, st.tap)
+	}
+	c.addPorts(st.machine, log)
 	var shared *image
 	var state string
 	switch {
@@ -163,6 +172,9 @@ func (st *start) launch(ctx context.Context, from *image, volumes []runtime.Disk
 		args := kernelArgs
 		if d.Host.Accel == "tcg" {
 			args += emulatedKernelArgs + clockArg()
+		}
+		if st.salvage {
+			args += " -- " + vminit.SalvageArg
 		}
 		c.add("-append", "%s", args)
 	case st.sandbox.Share && from.worthMapping():

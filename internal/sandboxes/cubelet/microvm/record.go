@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/durable"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 // record describes a machine that has started.
@@ -24,6 +25,10 @@ type record struct {
 	// Backing is the shared disk of which Disk holds the changes. If it is empty, Disk is complete.
 	Backing      string `json:"backing,omitempty"`
 	SharedMemory int64  `json:"shared_memory,omitempty"` // at the start
+}
+
+func (d *Driver) newRecord(s runtime.Sandbox) record {
+	return record{Shape: shapeOf(s), Runtime: d.Host.runtime(), processor: d.Host.cpu, Template: s.Image, Disk: filepath.Join(s.Dir, diskFile)}
 }
 
 func (d *Driver) recordOf(id string) (r record, err error) {

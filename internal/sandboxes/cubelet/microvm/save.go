@@ -74,14 +74,16 @@ func (m *machine) resume(ctx context.Context) error {
 
 // Diff implements runtime.Driver. The machine writes the layer, so the host never reads its file system.
 func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) error {
-	return d.useToSave(ctx, id, func(m *machine, _ record) error {
-		f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-		if err != nil {
-			return err
-		}
-		_, err = m.call(ctx, vminit.Request{Op: vminit.OpDiff}, streams{payload: layer.Limit(f, limit)})
-		return errors.Join(err, f.Close())
-	})
+	return d.useToSave(ctx, id, func(m *machine, _ record) error { return m.diff(ctx, path, limit) })
+}
+
+func (m *machine) diff(ctx context.Context, path string, limit int64) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = m.call(ctx, vminit.Request{Op: vminit.OpDiff}, streams{payload: layer.Limit(f, limit)})
+	return errors.Join(err, f.Close())
 }
 
 // Checkpoint implements runtime.Driver. The programs in an image are always frozen.

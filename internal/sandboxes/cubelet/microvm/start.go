@@ -36,6 +36,7 @@ type start struct {
 	tap     *os.File
 	network vminit.Network
 	process runtime.Process
+	salvage bool // the machine only reads the disk of one that has crashed
 }
 
 // Start implements runtime.Driver. It returns the QEMU process once the first program is running. That
@@ -101,7 +102,7 @@ func (d *Driver) start(ctx context.Context, s runtime.Sandbox, run func(*start) 
 	if err := errors.Join(os.Mkdir(filepath.Join(d.root, s.ID), 0o700), os.MkdirAll(s.Dir, 0o700)); err != nil {
 		return runtime.Process{}, err
 	}
-	st := &start{sandbox: s, record: record{Shape: shapeOf(s), Runtime: d.Host.runtime(), processor: d.Host.cpu, Template: s.Image, Disk: filepath.Join(s.Dir, diskFile)}}
+	st := &start{sandbox: s, record: d.newRecord(s)}
 	for _, disk := range s.Disks {
 		if !disk.ReadOnly { // which needs no flush, and whose superblock may have other times on each host
 			st.record.Volumes = append(st.record.Volumes, disk.File.Name())
@@ -124,9 +125,9 @@ func (d *Driver) start(ctx context.Context, s runtime.Sandbox, run func(*start) 
 	return st.process, err
 }
 
-// boot starts a machine with an empty writable disk.
+// boot starts a machine with an empty writable disk. That always has a journal, because a copy of a throwaway sandbox may be lasting.
 func (st *start) boot(ctx context.Context, volumes []runtime.Disk) error {
-	f, err := mount.FormatLayer(ctx, st.record.Disk, st.sandbox.WritableBytes, bytesPerInode, false)
+	f, err := mount.FormatLayer(ctx, st.record.Disk, st.sandbox.WritableBytes, bytesPerInode, true)
 	if err == nil {
 		err = f.Close()
 	}

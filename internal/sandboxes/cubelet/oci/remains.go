@@ -34,6 +34,11 @@ func (d *Driver) Flush(s runtime.Sandbox) error {
 	return errors.Join(unix.Syncfs(int(dir.Fd())), dir.Close())
 }
 
+// ChangedAt implements runtime.Driver.
+func (d *Driver) ChangedAt(s runtime.Sandbox) time.Time {
+	return runtime.LastWrite(layout{s.Dir}.image())
+}
+
 // Remains implements runtime.Driver.
 func (d *Driver) Remains(_ context.Context, s runtime.Sandbox) (*runtime.Remains, error) {
 	t := layout{s.Dir}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -48,6 +49,11 @@ func (d *Driver) Protect(ctx context.Context, s runtime.Sandbox, now bool) error
 		return err
 	}
 	return withErrno(d.call(ctx, s.ID, "Journal", map[string]bool{"Now": now}, &struct{}{}, logs...))
+}
+
+// ChangedAt implements runtime.Driver. A write to a mapped file changes only the contents.
+func (d *Driver) ChangedAt(s runtime.Sandbox) time.Time {
+	return runtime.LastWrite(append(logFiles(s), contentsFile(s))...)
 }
 
 // Remains implements runtime.Driver.

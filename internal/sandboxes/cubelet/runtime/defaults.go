@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
@@ -18,6 +19,9 @@ func (Defaults) Protect(context.Context, Sandbox, bool) error { return errors.Er
 
 // Flush does nothing.
 func (Defaults) Flush(Sandbox) error { return nil }
+
+// ChangedAt knows no change.
+func (Defaults) ChangedAt(Sandbox) time.Time { return time.Time{} }
 
 // Remains finds none.
 func (Defaults) Remains(context.Context, Sandbox) (*Remains, error) { return nil, nil }

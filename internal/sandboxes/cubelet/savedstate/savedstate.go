@@ -34,18 +34,9 @@ const (
 	DraftSuffix  = ".tmp"
 )
 
-// Directories of a running sandbox with links to the state that it started from. They have a MetadataFile
+// OriginDir has links to the state from which a running sandbox reads its unchanged pages. It has a MetadataFile
 // if that is the sandbox's own state.
-const (
-	OriginDir    = "origin"     // the sandbox reads its unchanged pages from it
-	LastPauseDir = "last-pause" // only backups read it
-)
-
-// LastPauseOf returns the directory in LastPauseDir for the kernel process that woke from the state. Release
-// 0.4.0 leaves LastPauseDir behind when it pauses a sandbox, and a later process must not take it for its own.
-func LastPauseOf(pid int, startTime string) string {
-	return fmt.Sprintf("%s/%d-%s", LastPauseDir, pid, startTime)
-}
+const OriginDir = "origin"
 
 // IsData reports whether a relative path of a transfer names a part of the file changes or of the memory image.
 func IsData(path string) bool {

@@ -16,9 +16,8 @@ import (
 // Boxes manages the paused state and the autosave in each sandbox's journal directory. The caller
 // serializes the operations on one box.
 type Boxes struct {
-	Journal   journal.Journal
-	Log       *slog.Logger
-	Autosaves bool // whether autosaves are enabled
+	Journal journal.Journal
+	Log     *slog.Logger
 }
 
 // Path returns the directory for the saved state of a generation.

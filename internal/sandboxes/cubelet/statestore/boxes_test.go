@@ -17,7 +17,7 @@ import (
 
 // newBox returns the entry of a sandbox that has died in generation 10.
 func newBox(t *testing.T) (Boxes, journal.Entry) {
-	b := Boxes{Journal: journal.Journal{Dir: t.TempDir()}, Log: discard, Autosaves: true}
+	b := Boxes{Journal: journal.Journal{Dir: t.TempDir()}, Log: discard}
 	e := journal.Entry{Spec: spec, Status: journal.Status{Generation: 10, Kernel: runtime.Process{PID: os.Getpid(), StartTime: "never"}}}
 	check(t, b.Journal.Put(e))
 	return b, e

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
@@ -19,24 +18,7 @@ func (b Boxes) Origin(box string) string {
 
 // LinkOrigin makes a state the origin of a box. own describes it if it is the sandbox's own saved state.
 func (b Boxes) LinkOrigin(box, from string, own *savedstate.State) error {
-	return linkState(from, b.Origin(box), own)
-}
-
-// LastPause returns the directory that stands in for the origin in a backup of an idle-pause sandbox.
-func (b Boxes) LastPause(box string) string {
-	return filepath.Join(b.Journal.Path(box), savedstate.LastPauseDir)
-}
-
-// LinkLastPause keeps the saved state of a box as its last pause.
-func (b Boxes) LinkLastPause(box string, saved *savedstate.State, kernel runtime.Process) error {
-	if err := os.Mkdir(b.LastPause(box), 0o700); err != nil {
-		return err
-	}
-	to := filepath.Join(b.Journal.Path(box), savedstate.LastPauseOf(kernel.PID, kernel.StartTime))
-	return linkState(b.Source(box, saved).Path, to, saved)
-}
-
-func linkState(from, to string, own *savedstate.State) error {
+	to := b.Origin(box)
 	err := savedstate.Link(from, to)
 	if err == nil && own != nil {
 		var metadata []byte

@@ -1,6 +1,9 @@
 package volume
 
 import (
+	"os"
+	"time"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -23,4 +26,13 @@ func WhileUnchanged(at string, do func() error) error {
 		return fault.New(fault.StateConflict, "a volume was written while it was being copied")
 	}
 	return nil
+}
+
+// WrittenAt returns when the image of a volume was last written; zero if there is none.
+func (s Store) WrittenAt(id string) time.Time {
+	info, err := os.Stat(s.path(id))
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
 }

@@ -52,7 +52,14 @@ const (
 	OpThaw Op = "thaw"
 	// OpDiff returns the layer as payloads. The next request cancels it.
 	OpDiff Op = "diff"
+	// OpSync makes the layer's changes durable.
+	OpSync Op = "sync"
+	// OpSalvage mounts the layer that a crashed machine with Spec has left, for OpDiff. It needs SalvageArg.
+	OpSalvage Op = "salvage"
 )
+
+// SalvageArg, as init's argument, boots a machine without mounting its disks.
+const SalvageArg = "salvage"
 
 // Spec is what all sandboxes from one booted template have in common.
 type Spec struct {

@@ -51,10 +51,12 @@ func mountAll(list []mountPoint) error {
 	return nil
 }
 
+var layerMount = mountPoint{"/dev/vdb", layerDir, "ext4", unix.MS_NOATIME | unix.MS_NODEV, "discard,noinit_itable"}
+
 func mountDisks() error {
 	err := mountAll([]mountPoint{
 		{"/dev/vda", "/template", "ext4", unix.MS_RDONLY, "noload"},
-		{"/dev/vdb", layerDir, "ext4", unix.MS_NOATIME | unix.MS_NODEV, "discard,noinit_itable,noauto_da_alloc,nobarrier"}, // a crash discards it anyway
+		layerMount,
 		{"shm", shmDir, "tmpfs", restrictedFlags, "mode=1777"},
 	})
 	return errors.Join(err, os.Mkdir(upperDir, 0o755), os.Mkdir(layerDir+"/work", 0o700), os.Mkdir(newRoot, 0o755))

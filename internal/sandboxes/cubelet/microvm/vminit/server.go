@@ -90,6 +90,10 @@ func (m *machine) change(r Request, in *bufio.Reader) error {
 		return m.freeze()
 	case OpThaw:
 		return m.thaw()
+	case OpSync:
+		return syncLayer()
+	case OpSalvage:
+		return m.salvage(*r.Spec)
 	}
 	return fmt.Errorf("unknown request %q", r.Op)
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,7 +26,7 @@ func Main(args []string) error {
 		_, err := fmt.Fprint(os.NewFile(startedFD, "started"), enter(args[1]))
 		return err
 	}
-	powerOff("paddock-vminit:", run())
+	powerOff("paddock-vminit:", run(slices.Contains(args, SalvageArg)))
 	return nil
 }
 
@@ -37,10 +38,15 @@ func powerOff(words ...any) {
 }
 
 // run returns only on failure. Its files and goroutines end with the machine.
-func run() (err error) {
-	if err := inOrder(mountKernel, loadModules, mountDisks, tuneKernel, relaxTimers, prepareNetwork); err != nil {
+func run(salvage bool) (err error) {
+	steps := []func() error{mountKernel, loadModules}
+	if !salvage {
+		steps = append(steps, mountDisks, tuneKernel, relaxTimers, prepareNetwork)
+	}
+	if err := inOrder(steps...); err != nil {
 		return err
 	}
+	go syncRegularly()
 	m := &machine{}
 	if m.output, err = openPort(OutputPort); err != nil {
 		return err
@@ -81,7 +87,7 @@ func tuneKernel() error {
 		set("/proc/sys/kernel/threads-max", 1<<16),
 		// Support for huge pages would otherwise keep up to a twentieth of the memory free.
 		set("/proc/sys/vm/min_free_kbytes", 4<<10),
-		// Bounds what a crash loses of a volume.
+		// Bounds what a crash loses.
 		set("/proc/sys/vm/dirty_expire_centisecs", 500),
 		unix.Setrlimit(unix.RLIMIT_NPROC, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}),
 	)
