@@ -123,6 +123,9 @@ func (c *creator) openCopy(b *box, lent livecopy.Copy) error {
 		if err := errors.Join(err, c.holdRecord(v, id+volume.GenerationSuffix)); err != nil {
 			return errors.Join(err, f.Close())
 		}
+		if superseded := c.volumeCopy(id); superseded != nil {
+			superseded.close()
+		}
 		live.volumes[id] = v
 	}
 	b.live = live

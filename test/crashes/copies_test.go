@@ -1,9 +1,11 @@
 package crashes_test
 
 import (
+	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
@@ -52,6 +54,10 @@ func checkCopies(r rig) {
 	if !throwaway.copiedAt().IsZero() {
 		r.t.Error("a throwaway sandbox was copied")
 	}
+	r.Eventually("the removal of replaced autosaves", func() bool {
+		manifests, _ := filepath.Glob(filepath.Join(r.DataDir, "saved-state", "*"+chunks.ManifestSuffix))
+		return len(manifests) >= 3 && len(manifests) <= 6 // The hour may have changed.
+	})
 }
 
 func TestOnlyChangedSandboxesAreCopied(t *testing.T) {

@@ -68,7 +68,7 @@ func (s sandbox) survives(what string) {
 func checkSyncedFiles(s sandbox) {
 	s.shell(`mkdir -p a/b gone; seq 400000 >a/b/large; ln a/b/large hard; ln -s a/b soft; seq 9 >small; seq 9 >gone/file
 		rm /bin/tail; echo more >>/etc/passwd; truncate -s 9M sparse; sync`)
-	s.shell("mv a moved; rm -r gone; chmod 604 small; echo end >>sparse; truncate -s 2000001 hard; sync small")
+	s.shell("mv a moved; rm -r gone; chmod 604 small; echo end >>sparse; truncate -s 2000001 hard; sync small sparse hard .")
 	s.survives("a new sandbox")
 
 	s.do("pause")

@@ -2,6 +2,7 @@ package dockerapi
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"os/exec"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/dockerrig"
+	"github.com/paddock-dev/paddock/test/hostdisk"
 	"github.com/paddock-dev/paddock/test/testkit"
 )
 
@@ -63,6 +65,7 @@ func TestSessions(t *testing.T) {
 	shared := newWorld(t, cluster.Options{Roles: cluster.SandboxRoles, Env: []string{"PADDOCK_TENANT_REGISTRIES=127.0.0.1:*"}})
 	for name, test := range map[string]func(*testing.T, world){
 		"a lost sandbox":             testLostSandbox,
+		"a crash":                    testCrash,
 		"two servers":                testTwoServers,
 		"restarts":                   testRestarts,
 		"a full quota":               testFullQuota,
@@ -102,6 +105,35 @@ func testLostSandbox(t *testing.T, w world) {
 	_, report, _ := strings.Cut(harness.stderr.String(), "Paddock failed these containers")
 	if out != "cut\nvictim\nagain\n" || status != 125 || !strings.Contains(report, "victim: ") {
 		t.Errorf("status %d, output %q, errors:\n%s", status, out, harness.stderr)
+	}
+}
+
+func testCrash(t *testing.T, w world) {
+	for _, removes := range []bool{false, true} {
+		name := fmt.Sprint("crash-", removes)
+		harness := start(t, dockerrig.Wrap(t, w.Cluster, small, "sh", "-c", `
+			docker run --rm=$2 --name $1 "$0" sh -c 'echo work >/file; busybox sync; echo began; sleep 1000' || echo cut`, w.image, name, fmt.Sprint(removes)))
+		id := w.sandboxOf(t, name).SandboxID
+		_, e := hostdisk.Of(t, w.Cluster).Sandbox(id)
+		if e.Throwaway != removes {
+			t.Errorf("%s: throwaway is %t", name, e.Throwaway)
+		}
+		clone := strings.TrimSpace(w.Must("sandbox", "clone", id))
+		if s, err := w.Master.GetSandbox(t.Context(), clone); err != nil || s.Timeout == 600 {
+			t.Errorf("%s: its clone has its timeout: %v", name, err)
+		}
+		w.Must("sandbox", "delete", clone)
+		w.Check(e.Kernel.Kill())
+		if out, status := harness.finish(t); out != "cut\n" || status != 125 || !strings.Contains(harness.stderr.String(), "ended unexpectedly") && !removes {
+			t.Errorf("%s: status %d, output %q, errors:\n%s", name, status, out, harness.stderr)
+		}
+		if !removes {
+			w.Must("sandbox", "resume", id)
+			if got := w.Must("sandbox", "exec", id, "--", "busybox", "cat", "/file"); got != "work\n" {
+				t.Errorf("the file has %q", got)
+			}
+			w.Must("sandbox", "delete", id)
+		}
 	}
 }
 

@@ -33,6 +33,7 @@ const (
 		step_sqlite() { sqlite3 db "pragma synchronous = extra; insert into t values ($n, randomblob(9000))"; }
 		step_git() { (cd repo; seq $n >file; git commit -qam $n; sync .git/refs/heads); }
 		step_file() { seq $n $((n + 3000)) >new; sync new; mv new current; sync .; echo $n >>steps; sync steps; }
+		(while :; do seq 30000 >unsynced.new; mv unsynced.new unsynced; done) &
 		loop sqlite $1 & loop git $2 & loop file $3`
 
 	// verify prints the last step of each program. Git leaves its locks, and need not have synced a step in progress.
@@ -41,8 +42,12 @@ const (
 		cd repo; find .git -name '*.lock' -o -name 'tmp_obj_*' | xargs rm -f
 		git fsck --no-dangling --no-reflogs >&2; commits=$(git log -1 --format=%s); cd ..
 		steps=$(wc -l <steps); [ $steps = 0 ] || { seq $steps | cmp - steps; n=$(head -n 1 current); [ $n -ge $steps ]; seq $n $((n + 3000)) | cmp - current; }
+		[ ! -e unsynced ] || seq 30000 | cmp - unsynced
 		echo $rows $commits $steps`
 )
+
+// Under emulation, gVisor is much slower.
+var cpus = map[string]string{"runsc": "2", "oci": "100m"}
 
 var programs = []string{"sqlite", "git", "file"}
 
@@ -64,7 +69,7 @@ func TestSyncedWritesSurvivePowerCutsOfAHost(t *testing.T) {
 	synced := map[string]int{}
 	// boot cuts the power once every program has made progress or, without wait, as soon as the files are checked.
 	boot := func(wait bool) {
-		progress, checked := map[string]bool{}, 0
+		progress, checked, began := map[string]bool{}, 0, time.Now()
 		host.Boot(t, func(line string, cut func(time.Duration)) {
 			var verb, driver, program string
 			var n int
@@ -73,6 +78,7 @@ func TestSyncedWritesSurvivePowerCutsOfAHost(t *testing.T) {
 			}
 			switch key := driver + " " + program; verb {
 			case "found":
+				t.Log(time.Since(began).Round(time.Second), line)
 				checked++
 				if n < synced[key] {
 					t.Errorf("%s had synced step %d, but has only %d", key, synced[key], n)
@@ -87,7 +93,7 @@ func TestSyncedWritesSurvivePowerCutsOfAHost(t *testing.T) {
 				checked = 0
 			}
 		})
-		t.Log(synced)
+		t.Log(time.Since(began).Round(time.Second), synced)
 	}
 	for range tier.Rounds(2, 2, 25) {
 		boot(true)
@@ -98,7 +104,7 @@ func TestSyncedWritesSurvivePowerCutsOfAHost(t *testing.T) {
 // work runs in the machine until the power is cut.
 func work(t *testing.T) {
 	machine.Up(t, "runsc", "PADDOCK_DRIVERS=runsc,oci")
-	if machine.Paddock(t, "tpl", "list", "--quiet") == "" {
+	if !strings.Contains(machine.Paddock(t, "tpl", "list"), "box") {
 		create(t)
 	} else {
 		for _, name := range drivers {
@@ -136,7 +142,7 @@ func create(t *testing.T) {
 	image := service.Image(t, machine.Registry(t), "box", files...)
 	machine.Paddock(t, "tpl", "create-from-image", "--image", image, "--alias", "box", "--writable-layer-size", "128Mi")
 	for _, name := range drivers {
-		machine.Paddock(t, "sandbox", "create", "box", "--name", name, "--driver", name, "--cpu", "1")
+		machine.Paddock(t, "sandbox", "create", "box", "--name", name, "--driver", name, "--cpu", cpus[name])
 		machine.Paddock(t, script(name, prepare)...)
 	}
 }

@@ -23,6 +23,8 @@ const (
 	maxGuestResponse = 16 << 20 // bytes of JSON
 	// heldLong is how long a connection must have lasted for its loss to count as a new outage.
 	heldLong = time.Second
+
+	phaseCrashed = "crashed"
 )
 
 // errRemoved means that a client of Docker's API has removed the container's sandbox.
@@ -170,6 +172,8 @@ func (g *guest) diagnose(ctx context.Context, err error) (again bool, _ error) {
 	}
 	sandbox, lookupErr := g.api.GetSandbox(ctx, g.sandboxID)
 	switch {
+	case lookupErr == nil && sandbox.Phase == phaseCrashed:
+		return false, fault.New(fault.RuntimeFailed, "its sandbox %s has crashed (%s)", g.sandboxID, sandbox.Reason)
 	case lookupErr != nil || !hasEnded(sandbox):
 		return true, err
 	case sharedFailure(sandbox) != nil:

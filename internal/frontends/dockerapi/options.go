@@ -194,7 +194,7 @@ func (s *Server) sandboxRequest(b *createBody, img image) (r client.SandboxCreat
 	}
 	r = client.SandboxCreateRequest{
 		TemplateID: img.TemplateID, Driver: s.Driver, WritableLayerSize: s.Disk, Secure: new(true), Network: new(s.Network),
-		Timeout: new(client.Seconds(lifetime)), Throwaway: true, Wait: client.Seconds(s.Wait), Ports: h.PortBindings.ports(),
+		Timeout: new(client.Seconds(lifetime)), Throwaway: h.AutoRemove, Wait: client.Seconds(s.Wait), Ports: h.PortBindings.ports(),
 	}
 	if img.pulled {
 		size.CPU = cmp.Or(size.CPU, DefaultCPU)

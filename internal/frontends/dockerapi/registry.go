@@ -18,7 +18,7 @@ import (
 
 // The labels of a container's sandbox.
 const (
-	labelKind    = "paddock.docker" // kindCreating or kindContainer
+	labelKind    = containerlink.Label // kindCreating or kindContainer
 	labelID      = "paddock.docker.id"
 	labelName    = "paddock.docker.name"
 	labelRemoved = "paddock.docker.removed" // the exit code; set before a removal, so that other servers do not take it for a failure

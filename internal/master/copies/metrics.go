@@ -30,7 +30,7 @@ func (svc *Service) countUpload(ctx context.Context, err error) {
 	case err == nil:
 		result = "success"
 	case errors.Is(ctx.Err(), context.Canceled), code == fault.QuotaExceeded, code == fault.Unsupported,
-		code == fault.StateConflict, code == fault.VersionConflict, code == fault.SandboxNotReady,
+		code == fault.StateConflict, code == fault.VersionConflict, code == fault.StaleGeneration, code == fault.SandboxNotReady,
 		code == fault.SandboxNotFound, code == fault.SnapshotNotFound, code == fault.VolumeNotFound:
 		result = "skipped"
 	}

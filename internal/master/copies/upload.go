@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -234,7 +235,7 @@ func publish(ctx context.Context, tx *store.Tx, sub Subject, sent transfer.Copy,
 	}
 	var more int64
 	for _, part := range append([]transfer.Copy{sent}, sent.Volumes...) {
-		grown, err := publishPart(ctx, tx, sandbox.Copy{Object: parts[part.Name], Writer: writer, Generation: generation}, part)
+		grown, err := publishPart(ctx, tx, sandbox.Copy{Object: parts[part.Name], Writer: writer, Generation: generation}, part, u.Autosave)
 		if err != nil {
 			return err
 		}
@@ -252,7 +253,7 @@ func publish(ctx context.Context, tx *store.Tx, sub Subject, sent transfer.Copy,
 }
 
 // publishPart completes and stores c, and returns by how many bytes it exceeds the earlier copy.
-func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfer.Copy) (int64, error) {
+func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfer.Copy, autosave bool) (int64, error) {
 	if ok, err := durabledb.MoveManifest(ctx, tx, part.Name, durabledb.Uploading, durabledb.Published); !ok {
 		return 0, cmp.Or(err, fault.New(fault.StateConflict, "the upload of %s was abandoned", part.ID))
 	}
@@ -275,7 +276,14 @@ func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfe
 	} else if read {
 		freed = 0 // A sandbox still mounts the earlier copy, so that continues to count.
 	}
-	return c.Bytes - freed, durabledb.Put(ctx, tx, c)
+	if err := durabledb.Put(ctx, tx, c); err != nil {
+		return 0, err
+	}
+	// The retention would keep hundreds of autosaves, outside any quota. Only the last one of each hour gets it.
+	if autosave && earlier.Generation == sandbox.NoGeneration && earlier.Writer == c.Writer && earlier.AsOf.Truncate(time.Hour).Equal(c.AsOf.Truncate(time.Hour)) {
+		err = durabledb.EndRetention(ctx, tx, earlier.Manifest)
+	}
+	return c.Bytes - freed, err
 }
 
 // uploadFailed records the cause for the object's status, and returns the error for the caller.

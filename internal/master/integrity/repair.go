@@ -157,6 +157,9 @@ func (in *Verifier) repair(ctx context.Context, c sandbox.Copy) error {
 	if err == nil {
 		_, err = in.svc.Copies.Upload(ctx, source.Object, how)
 	}
+	if how.Autosave && errors.Is(err, fault.StateConflict) { // Its host makes no autosaves.
+		return errInUse
+	}
 	if err != nil {
 		return err
 	}

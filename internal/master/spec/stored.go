@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -102,7 +103,7 @@ func EncodeSnapshot(s sandbox.Sandbox) ([]byte, error) {
 	r.Timeout = nil
 	r.OnTimeout = string(l.OnTimeout)
 	r.AutoResume = l.AutoResume
-	if l.Timeout > 0 && !r.Throwaway {
+	if l.Timeout > 0 && !r.Throwaway && s.Metadata[containerlink.Label] == "" { // Nobody would renew the short timeout of these.
 		r.Timeout = new(client.Seconds(l.Timeout))
 	}
 	return json.Marshal(r)

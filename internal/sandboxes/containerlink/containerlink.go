@@ -14,6 +14,8 @@ import (
 const (
 	// Port is the TCP port of the guest.
 	Port = 49983
+	// Label marks the sandbox of a container.
+	Label = "paddock.docker"
 	// HeaderToken has the sandbox's access token.
 	HeaderToken = "X-Access-Token"
 	// HeaderCode has the fault code of an error. A guest that lacks these routes responds with 404 and no code.

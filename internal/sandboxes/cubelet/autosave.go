@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"context"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -15,6 +16,9 @@ func (c *Cubelet) autosave(ctx context.Context, s *Runner) error {
 	}
 	defer s.opMu.Unlock()
 	if e, current, replaced := s.observe(); current != running || replaced || e.Protected || !s.hasAutosaves() {
+		return nil
+	}
+	if time.Since(c.saved.AutosavedAt(s.boxID)) < c.cfg.Cubelet.AutosaveInterval { // An upload has made one.
 		return nil
 	}
 	return ignore.Error(c.writeAutosave(ctx, s, func() error { return nil }), fault.Unsupported)
@@ -33,7 +37,7 @@ func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func
 	}
 	ctx, stop := s.WithLifetime(ctx)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, saveTimeout+s.transferTime())
+	ctx, cancel := context.WithTimeout(ctx, s.copyTime())
 	defer cancel()
 	writer := s.incrementalWriter(ctx)
 	writer.Captured = func() error {

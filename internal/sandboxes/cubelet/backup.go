@@ -32,30 +32,28 @@ func (c *Cubelet) lendCopy(ctx context.Context, sandboxID string, lend func(live
 	if err != nil {
 		return nil // it was deleted
 	}
-	withMemory := s.spec.IdlePause > 0 && s.can.SavesMemory
-	for attempt := 1; ; attempt++ {
-		made, frozen := livecopy.Copy{Volumes: map[string]string{}}, frozenCopy{s: s, kind: room.Snapshot}
-		err := c.writeCopy(ctx, s, &made, &frozen, withMemory)
+	attempt := func(withMemory bool) error {
+		made := livecopy.Copy{Volumes: map[string]string{}}
+		err := c.writeCopy(ctx, s, &made, withMemory)
 		if err == nil && !made.At.IsZero() {
 			lend(made)
 		}
 		c.removeCopy(made)
-		switch {
-		case err == nil || s.Stopped():
+		if s.Stopped() {
 			return nil
-		case attempt > maxSnapshotAttempts || errors.Is(err, fault.StateConflict):
+		}
+		return savedstate.OrDiskFault(err)
+	}
+	if s.spec.IdlePause > 0 && s.can.SavesMemory {
+		if err := attempt(true); err == nil || ctx.Err() != nil || errors.Is(err, fault.StateConflict) {
 			return err
-		case frozen.lacked && frozen.claimForRetry(ctx) == nil:
-		case withMemory:
-			withMemory = false
-		default:
-			return savedstate.OrDiskFault(err)
 		}
 	}
+	return attempt(false)
 }
 
 // writeCopy fills made, unless s does not run. Its files are drafts, which the next start removes after a crash.
-func (c *Cubelet) writeCopy(ctx context.Context, s *Runner, made *livecopy.Copy, frozen *frozenCopy, withMemory bool) (err error) {
+func (c *Cubelet) writeCopy(ctx context.Context, s *Runner, made *livecopy.Copy, withMemory bool) (err error) {
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
 	e, current, replaced := s.observe()
@@ -65,6 +63,8 @@ func (c *Cubelet) writeCopy(ctx context.Context, s *Runner, made *livecopy.Copy,
 	ctx, stop := s.WithLifetime(ctx)
 	defer stop()
 	made.Kernel, made.Generation = e.Kernel, e.Generation
+	// It never waits for evictions, which would free nothing: the backup has the files of paused sandboxes open.
+	frozen := &frozenCopy{s: s, kind: room.Snapshot}
 	relative := func(path string) string { return strings.TrimPrefix(path, c.dir+"/") }
 	captured := func() error {
 		made.At = time.Now()
@@ -76,7 +76,7 @@ func (c *Cubelet) writeCopy(ctx context.Context, s *Runner, made *livecopy.Copy,
 	}
 	defer func() { err = errors.Join(err, s.thaw(ctx)) }()
 	// An interrupted runtime command could leave the sandbox frozen, so only the copy of the volumes follows ctx.
-	saving, cancel := context.WithTimeout(c.baseCtx, saveTimeout+s.transferTime())
+	saving, cancel := context.WithTimeout(c.baseCtx, s.copyTime())
 	defer cancel()
 	saving, stopSaving := s.WithLifetime(saving)
 	defer stopSaving()
@@ -86,8 +86,8 @@ func (c *Cubelet) writeCopy(ctx context.Context, s *Runner, made *livecopy.Copy,
 		}
 		return captured()
 	}
-	writer, err := c.copyWriter(saving, s, frozen)
-	if err != nil {
+	writer, need := s.copyWriter(saving, frozen)
+	if err := frozen.claim(ctx, need); err != nil {
 		return err
 	}
 	writer.Captured = captured

@@ -15,7 +15,7 @@ import (
 
 // changes is what the files of a running sandbox do not show.
 type changes struct {
-	quietUntil time.Time // see endOfQuiet
+	quietUntil time.Time // see endOfQuiet and noteAutosave
 	copiedAt   time.Time // Until then, the latest copy of the volumes has written to them itself.
 	volumesAt  time.Time // of the last write to a volume by the sandbox
 }
@@ -27,6 +27,12 @@ func (s *Runner) endOfQuiet() time.Time {
 		return time.Time{}
 	}
 	return time.Now().Add(interval)
+}
+
+// noteAutosave keeps autosaves from taking more than a tenth of the time of s.
+func (s *Runner) noteAutosave(took time.Duration) {
+	now := time.Now()
+	s.update(func() { s.changes.copiedAt, s.changes.quietUntil = now, now.Add(9*took) })
 }
 
 // noteVolumeWrites updates s.changes, and returns it.

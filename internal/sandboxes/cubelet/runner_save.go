@@ -17,10 +17,21 @@ import (
 // saveTimeout bounds the writing of a small saved state.
 const saveTimeout = 2 * time.Minute
 
+// slowDisk is the lowest speed, in bytes per second, for which saves allow.
+const slowDisk = 20 << 20
+
+// copyTime bounds a copy of s with its volumes.
+func (s *Runner) copyTime() time.Duration {
+	var volumes int64
+	for _, m := range s.spec.Volumes {
+		volumes += m.Bytes
+	}
+	return saveTimeout + s.transferTime() + time.Duration(volumes/slowDisk)*time.Second
+}
+
 // transferTime is the additional time that a slow disk may take for the largest saved state of s.
 func (s *Runner) transferTime() time.Duration {
-	const bytesPerSecond = 20 << 20
-	return time.Duration((2*s.spec.Writable+s.size().MemBytes)/bytesPerSecond) * time.Second
+	return time.Duration((2*s.spec.Writable+s.size().MemBytes)/slowDisk) * time.Second
 }
 
 // stateWriter returns the writer of the saved state of s. The caller holds s.opMu.

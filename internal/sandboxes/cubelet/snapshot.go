@@ -120,21 +120,21 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore
 // maxSnapshotAttempts lets a snapshot lack space for its list of files, its memory and its files in turn.
 const maxSnapshotAttempts = 4
 
-// copyWriter returns the writer of a copy of the running sandbox s, once the disk has the space that is known to be needed.
-func (c *Cubelet) copyWriter(ctx context.Context, s *Runner, frozen *frozenCopy) (statestore.Writer, error) {
-	writer, need := s.incrementalWriter(ctx), s.measure()
+// copyWriter returns the writer of a copy of s, and the disk space to claim before it begins.
+func (s *Runner) copyWriter(ctx context.Context, frozen *frozenCopy) (writer statestore.Writer, need int64) {
+	writer, need = s.incrementalWriter(ctx), s.measure()
 	if writer.Packing != nil { // It writes only what has changed, and finds that out during the freeze.
 		need = 0
 		writer.Packing.Room = func(bytes int64) error { return frozen.claim(ctx, bytes) }
 	}
-	return writer, c.ledger.claimBytes(ctx, copyOf(s, room.Snapshot, need))
+	return writer, need
 }
 
 // saveSnapshot makes one attempt to save the running sandbox s as snap.
 func (c *Cubelet) saveSnapshot(ctx context.Context, s *Runner, snap *statestore.Snapshot, frozen *frozenCopy) (savedstate.State, error) {
 	saved, err := snap.Save(func(draft string) (savedstate.State, error) {
-		writer, err := c.copyWriter(ctx, s, frozen)
-		if err != nil {
+		writer, need := s.copyWriter(ctx, frozen)
+		if err := c.ledger.claimBytes(ctx, copyOf(s, room.Snapshot, need)); err != nil {
 			return savedstate.State{}, err
 		}
 		writer.SkipLayer = snap.NoLayer

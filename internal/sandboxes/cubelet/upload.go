@@ -165,7 +165,6 @@ func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) er
 	if _, current, replaced := s.observe(); replaced || current != running || !s.hasAutosaves() {
 		return fault.New(fault.StateConflict, "sandbox %s has no autosaves", e.ID)
 	}
-	u.State.SavedAt = timestamppb.Now()
 	s.noteVolumeWrites()
 	frozen := frozenCopy{s: s, kind: room.Autosave}
 	addVolumes := func() error {
@@ -175,8 +174,9 @@ func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) er
 		})
 	}
 	// An interrupted runtime command could leave the sandbox frozen, so only the copy follows ctx.
+	began := time.Now()
 	err := c.writeAutosave(c.baseCtx, s, addVolumes)
-	s.update(func() { s.changes.copiedAt = time.Now() })
+	s.noteAutosave(time.Since(began))
 	if err != nil {
 		_ = frozen.claimForRetry(ctx) // The master repeats the upload, and err already says what is lacking.
 		return err
@@ -187,6 +187,11 @@ func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) er
 	}
 	if err := u.AddLayer(ctx, files); err != nil {
 		return err
+	}
+	if e.Protected && !savedstate.IsDir(files) { // It is open by now, and no base for the next one.
+		if err := c.saved.RemoveAutosave(e.BoxID()); err != nil {
+			return err
+		}
 	}
 	e.Saved = &savedstate.State{Token: e.AccessToken}
 	return u.describeSandbox(e, nil)

@@ -3207,7 +3207,7 @@ func (x *ListSandboxesRequest) GetFilter() *SandboxFilter {
 type SandboxFilter struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	SandboxIds []string               `protobuf:"bytes,1,rep,name=sandbox_ids,json=sandboxIds,proto3" json:"sandbox_ids,omitempty"`
-	// Also the sandboxes that have an autosave.
+	// The sandboxes with an autosaved_at, in place of sandbox_ids.
 	Autosaved     bool `protobuf:"varint,2,opt,name=autosaved,proto3" json:"autosaved,omitempty"`
 	Volumes       bool `protobuf:"varint,3,opt,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3644,7 +3644,7 @@ type Sandbox struct {
 	StartExit *StartExit `protobuf:"bytes,17,opt,name=start_exit,json=startExit,proto3" json:"start_exit,omitempty"`
 	// The volumes that the sandbox holds.
 	VolumeIds []string `protobuf:"bytes,18,rep,name=volume_ids,json=volumeIds,proto3" json:"volume_ids,omitempty"`
-	// The time of a running sandbox's latest autosave, if it has one.
+	// A running sandbox needs an autosave if its durable copy is older. Only SandboxFilter.autosaved sets this.
 	AutosavedAt   *timestamppb.Timestamp `protobuf:"bytes,30,opt,name=autosaved_at,json=autosavedAt,proto3" json:"autosaved_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

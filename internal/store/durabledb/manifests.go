@@ -88,6 +88,12 @@ func MoveManifest(ctx context.Context, tx *store.Tx, name string, from, to Statu
 	return n > 0, err
 }
 
+// EndRetention lets a replaced manifest go as soon as it has no readers.
+func EndRetention(ctx context.Context, tx *store.Tx, name string) error {
+	_, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey("durable_manifest")+` SET changed_us = 0 WHERE name = ? AND status = ?`, name, string(Replaced))
+	return err
+}
+
 // Unpublished returns the manifests that no copy names, except for the unknown ones, and the replaced ones
 // that have readers or were replaced after the given time.
 func Unpublished(ctx context.Context, tx *store.Tx, replacedBefore time.Time) ([]Manifest, error) {

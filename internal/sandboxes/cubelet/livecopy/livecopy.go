@@ -80,10 +80,16 @@ func answer(ctx context.Context, conn net.Conn, maker Maker) {
 	if json.NewDecoder(conn).Decode(&id) != nil {
 		return
 	}
-	var last reply
-	err := maker(ctx, id, func(c Copy) {
-		_ = json.NewEncoder(conn).Encode(reply{Copy: &c}) // The client may have left.
+	wanted, leave := context.WithCancel(ctx)
+	defer leave()
+	go func() { // ends with the connection
 		_, _ = io.Copy(io.Discard, conn)
+		leave()
+	}()
+	var last reply
+	err := maker(wanted, id, func(c Copy) {
+		_ = json.NewEncoder(conn).Encode(reply{Copy: &c}) // The client may have left.
+		<-wanted.Done()
 	})
 	if err != nil {
 		last = reply{Error: err.Error(), Conflict: errors.Is(err, fault.StateConflict)}

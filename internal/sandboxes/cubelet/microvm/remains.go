@@ -61,9 +61,11 @@ func (d *Driver) Remains(_ context.Context, s runtime.Sandbox) (*runtime.Remains
 		return nil, nil
 	}
 	return &runtime.Remains{At: at, Diff: func(ctx context.Context, path string, limit int64) error {
+		disk := filepath.Join(s.Dir, diskFile)
+		defer func() { _ = os.Chtimes(disk, time.Time{}, at) }() // for the report of another attempt
 		err := d.salvage(ctx, s, path, limit)
 		if _, refused := errors.AsType[initError](err); refused {
-			return savedstate.DamagedFile(filepath.Join(s.Dir, diskFile), err)
+			return savedstate.DamagedFile(disk, err)
 		}
 		return err
 	}}, nil

@@ -34,7 +34,8 @@ func (b Boxes) Salvage(ctx context.Context, e journal.Entry, driver runtime.Driv
 	}
 	if e.Protected {
 		r, err := driver.Remains(ctx, box)
-		if err == nil && r != nil && !b.AutosavedAt(e.BoxID()).After(r.At) {
+		// The time of a disk's image can be too early after a power loss, and only a journal's is exact.
+		if err == nil && r != nil && (r.Export == nil || !b.AutosavedAt(e.BoxID()).After(r.At)) {
 			if err = save(r); err == nil {
 				return r.At, nil
 			}
