@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -93,6 +92,7 @@ func TestProductionGuide(t *testing.T) {
 		}
 	}
 	c.Must("sandbox", "list", "--api-key", key)
-	c.eventually("the end of the sandbox that was running", 2*time.Minute, func() bool { return !strings.Contains(c.Must("sandbox", "list"), running) })
-	c.Must("sandbox", "delete", paused, clone, fresh)
+	c.Must("sandbox", "resume", running)
+	c.Must("sandbox", "exec", running, "--", "true")
+	c.Must("sandbox", "delete", paused, running, clone, fresh)
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync/atomic"
 )
 
 // Constants of the Network Block Device protocol, with its old style of negotiation.
@@ -27,6 +28,9 @@ const (
 type cachingDisk struct {
 	image *os.File
 	cache map[int64][]byte // by offset
+	// Once doomed is set, the next flush calls cut instead. The cache is then at its fullest.
+	doomed atomic.Bool
+	cut    func()
 }
 
 // serve answers one client, until that disconnects.
@@ -65,6 +69,11 @@ func (d *cachingDisk) serve(l net.Listener) error {
 			}
 			err = d.transfer(data, r.Offset, true)
 		case nbdFlush:
+			if d.doomed.Load() {
+				d.cut()
+				_, _ = io.Copy(io.Discard, in) // An error of the disk must not reach the machine.
+				return nil
+			}
 			err = d.flush(func() bool { return true })
 		default:
 			err = fmt.Errorf("unexpected command %d", r.Command)

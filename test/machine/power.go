@@ -27,7 +27,7 @@ func NewMortal(t *testing.T, o Options, random *rand.Rand) Mortal {
 	return Mortal{prepare(t, o), random}
 }
 
-// Boot passes each line of the console to read, until the machine ends. read calls cut to end it after a delay.
+// Boot passes each line of the console to read, until the machine ends. read calls cut to end it during the first flush after a delay.
 // The test fails if the machine ends by itself.
 func (m Mortal) Boot(t *testing.T, read func(line string, cut func(after time.Duration))) {
 	t.Helper()
@@ -37,13 +37,12 @@ func (m Mortal) Boot(t *testing.T, read func(line string, cut func(after time.Du
 	socket := filepath.Join(filepath.Dir(m.disk), "nbd")
 	l, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
 	must(t, err)
-	disk, served := &cachingDisk{image: image, cache: map[int64][]byte{}}, make(chan error, 1)
-	go func() { served <- disk.serve(l) }()
-
 	limited, cancel := context.WithTimeout(t.Context(), m.Timeout)
 	defer cancel()
 	powered, cutPower := context.WithCancel(limited)
 	defer cutPower()
+	disk, served := &cachingDisk{image: image, cache: map[int64][]byte{}, cut: cutPower}, make(chan error, 1)
+	go func() { served <- disk.serve(l) }()
 	qemu := m.command(powered, t, "cache=writeback,file=nbd:unix:"+socket)
 	out, err := qemu.StdoutPipe()
 	qemu.Stderr = qemu.Stdout
@@ -57,7 +56,7 @@ func (m Mortal) Boot(t *testing.T, read func(line string, cut func(after time.Du
 			break
 		}
 		console.WriteString(line)
-		read(strings.TrimSpace(line), func(after time.Duration) { time.AfterFunc(after, cutPower) })
+		read(strings.TrimSpace(line), func(after time.Duration) { time.AfterFunc(after, func() { disk.doomed.Store(true) }) })
 	}
 	if ended := qemu.Wait(); powered.Err() == nil || limited.Err() != nil {
 		t.Fatalf("the machine has ended before its power was cut (%v):\n%s", ended, &console)
