@@ -93,6 +93,6 @@ func TestProductionGuide(t *testing.T) {
 	}
 	c.Must("sandbox", "list", "--api-key", key)
 	c.Must("sandbox", "resume", running)
-	c.Must("sandbox", "exec", running, "--", "true")
+	c.Must("sandbox", "exec", running, "--", "sh", "-c", ":")
 	c.Must("sandbox", "delete", paused, running, clone, fresh)
 }
