@@ -136,7 +136,7 @@ func (b *box) paused() journal.Entry {
 	}
 	e.Phase, e.Generation, e.Saved = journal.Paused, b.completed(), &b.state
 	if b.restarts() {
-		e.Reason = sandbox.CrashNote("runtime_failed: the sandbox was running when the restored backup was taken", b.live.At)
+		e.Reason = sandbox.CrashNote("it was running when the restored backup was taken", b.live.At)
 	} else if e.IdlePause > 0 && e.Reason == "" {
 		e.Reason = sandbox.ReasonIdle // for a database from a later time, in which it runs
 	}

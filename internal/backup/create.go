@@ -139,7 +139,7 @@ func (c *creator) reportGaps(gaps []gap) error {
 // reportExclusions lists what no backup has.
 func (c *creator) reportExclusions(m *moment) {
 	if len(m.throwaway) > 0 {
-		c.omit("the running throwaway sandboxes (%s)", summary(m.throwaway))
+		c.omit("the running throwaway sandboxes (%s), but not their volumes", summary(m.throwaway))
 	}
 	dirs := map[string]bool{}
 	for _, b := range m.boxes {

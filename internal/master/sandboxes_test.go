@@ -168,7 +168,7 @@ func TestRowsFollowTheHosts(t *testing.T) {
 		testkit.Eventually(t, "both are ended", func() bool {
 			return r.state(lost) == sandbox.Terminated && r.state(a.SandboxID) == sandbox.Terminated
 		})
-		for id, want := range map[string]string{lost: "lost: no longer on its host; the host was stopped with cubelet.on_stop=kill, or lost its data directory", a.SandboxID: "oom: it needed more"} {
+		for id, want := range map[string]string{lost: "lost: no longer on its host; the host was stopped with cubelet.on_stop=kill, lost its data directory, or was restored from a backup without it", a.SandboxID: "oom: it needed more"} {
 			if s, err := r.api.GetSandbox(t.Context(), id); err != nil || s.Reason != want {
 				t.Errorf("sandbox %s: %+v %v", id, s, err)
 			}

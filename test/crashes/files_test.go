@@ -78,7 +78,7 @@ func checkSyncedFiles(s sandbox) {
 
 	s.own(s.do("clone")).survives("a clone that has changed nothing")
 	clone := s.own(s.do("clone"))
-	clone.shell("echo cloned | dd of=hard bs=1 seek=5000 conv=notrunc; rm small; sync .")
+	clone.shell("echo cloned | dd of=hard bs=1 seek=5000 conv=notrunc,fsync; rm small; sync .")
 	clone.survives("a clone")
 }
 

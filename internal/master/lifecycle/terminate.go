@@ -24,7 +24,7 @@ import (
 const (
 	// reasonMissing is for a sandbox that vanished outside a transition. A host records every other
 	// termination.
-	reasonMissing = sandbox.ReasonLost + "; the host was stopped with cubelet.on_stop=kill, or lost its data directory"
+	reasonMissing = sandbox.ReasonLost + "; the host was stopped with cubelet.on_stop=kill, lost its data directory, or was restored from a backup without it"
 
 	// outboxDelay gives a request time to call the host itself before the outbox takes over.
 	outboxDelay = 2 * time.Second

@@ -43,7 +43,9 @@ The archive holds every secret unencrypted, and only its owner can read it.`,
 				m, err = backup.Create(c.Context(), w, backup.Options{Config: l, Version: a.Version, Strict: strict})
 				return err
 			})
-			if err != nil {
+			if err != nil && c.Context().Err() != nil {
+				return fault.New(fault.Cancelled, "the backup was interrupted, so there is no archive")
+			} else if err != nil {
 				return err
 			}
 			if warnOmitted(a, m); args[0] == "-" {
@@ -89,6 +91,7 @@ and all secrets.`,
 			return a.Show(m, func(w io.Writer) {
 				cli.Printf(w, "Restored %s of host %s, as of %s.\n", contents(m), m.NodeID, m.CreatedAt.Format("2006-01-02 15:04:05 MST"))
 				cli.Printf(w, "Check the addresses in %s, then pass it as --config to `paddock install` or `paddock up`.\n", backup.ConfigFile(dir))
+				cli.Printf(w, "For the other commands, set PADDOCK_DATA_DIR=%s.\n", dir)
 			})
 		},
 	}
@@ -103,7 +106,7 @@ func contents(m backup.Manifest) string {
 	}
 	var notes string
 	if n := len(m.WithoutMemory); n > 0 {
-		notes = fmt.Sprintf(", of which running and saved without memory: %d", n)
+		notes = fmt.Sprintf(", sandboxes without their memory: %d", n)
 	}
 	if m.Evicted > 0 {
 		notes += fmt.Sprintf(", evicted to the object store: %d", m.Evicted)
