@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/livecopy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/room"
@@ -30,7 +31,7 @@ func (c *Cubelet) serveBackups(ctx context.Context) {
 func (c *Cubelet) lendCopy(ctx context.Context, sandboxID string, lend func(livecopy.Copy)) error {
 	s, err := c.Find(sandboxID)
 	if err != nil {
-		return nil // it was deleted
+		return ignore.Error(err, fault.SandboxNotFound)
 	}
 	attempt := func(withMemory bool) error {
 		made := livecopy.Copy{Volumes: map[string]string{}}

@@ -53,7 +53,7 @@ func (c *Cubelet) pauseAll() {
 				return nil
 			}
 			if err := c.pauseForStop(ctx, s.id, false); err != nil {
-				c.log.ErrorContext(ctx, "failed to pause a sandbox at shutdown; it will not survive a reboot",
+				c.log.ErrorContext(ctx, "failed to pause a sandbox at shutdown; a reboot will crash it",
 					slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 			}
 			return nil
