@@ -13,7 +13,7 @@ var layers = map[string][][]string{
 	"internal/sandboxes/cubelet": {
 		{"child", "diskbudget", "durable", "runtime", "sparse", "guestclient"},
 		{"cgroup", "gpu", "images", "layer", "mount", "network", "pinning", "readiness", "recordingdir", "sandboxlog", "savedstate"},
-		{"egressproxy", "guestfile", "packs", "prepared", "sysstat", "volume"},
+		{"egressproxy", "guestfile", "livecopy", "packs", "prepared", "sysstat", "volume"},
 		{"egress", "trust", "hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
 		{"journal", "probe", "rootdir"},
 		{"jobs", "statefiles", "statestore"},

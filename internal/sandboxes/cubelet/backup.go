@@ -20,9 +20,12 @@ import (
 
 // serveBackups gives `paddock backup` copies of running sandboxes until ctx ends.
 func (c *Cubelet) serveBackups(ctx context.Context) {
-	for delays := backoff.New(time.Second, time.Minute); ctx.Err() == nil; _ = delays.Wait(ctx) {
+	for delays := backoff.New(time.Second, time.Minute); ; {
 		if err := livecopy.Serve(ctx, c.dir, c.lendCopy); err != nil {
 			c.log.ErrorContext(ctx, "failed to listen for backups; will retry", slog.String("error", err.Error()))
+		}
+		if delays.Wait(ctx) != nil {
+			return
 		}
 	}
 }
