@@ -70,7 +70,6 @@ var exclusiveOperations = []operation{
 	{"be refused while idle", 3, (*world).refuseWhileIdle},
 	{"revoke a grant", 2, (*world).revokeGrant},
 	{"damage a snapshot", 2, (*world).damageSnapshot},
-	{"kill a runtime", 3, (*world).killRuntime},
 	{"damage a sandbox", 2, (*world).damageSandbox},
 	{"evict", 4, (*world).evict},
 	{"evict with a recording", 1, (*world).evictWithRecording},
@@ -127,7 +126,7 @@ func TestFeaturesOnFakeHosts(t *testing.T) {
 func TestFeaturesOnRealHosts(t *testing.T) {
 	tier.Long(t)
 	w := newWorld(t, newRealHosts)
-	w.slow = homeOperations
+	w.slow = append(slices.Clone(homeOperations), operation{"kill a runtime", 1, (*world).killRuntime})
 	w.play(2)
 	w.finish()
 }

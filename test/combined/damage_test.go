@@ -60,17 +60,13 @@ func (w *world) damageSandbox() {
 	w.writeAll(s)
 }
 
-// killRuntime checks that a crash keeps the synced files. Fake hosts have no runtime.
+// killRuntime checks that a crash keeps the synced files. It needs real hosts.
 func (w *world) killRuntime() {
-	cubelets, ok := w.hosts.(realHosts)
-	if !ok {
-		return
-	}
 	s := w.unpaused(w.pick(noIdlePause))
 	w.writeAll(s)
 	w.access(s, "sync", func() error { return errOf(execute(w.ctx, s.tenant.Client, s.id, "", "sync")) })
 	id := w.show(s).HostID
-	_, e := cubelets.entry(id, s.id)
+	_, e := w.hosts.(realHosts).entry(id, s.id)
 	w.logf("kill the runtime of %s", s.id)
 	w.check(e.Kernel.Kill())
 	if w.oneIn(2) {
