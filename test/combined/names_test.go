@@ -30,7 +30,7 @@ func (w *world) reuseName() {
 	stated.Network = &client.NetworkConfig{DenyOut: []string{"203.0.113.0/24"}, AllowOut: []string{"198.51.100.0/24"}}
 	w.refused(describe("create", stated), "state_conflict", func() error { return errOf(s.tenant.CreateSandbox(w.ctx, stated)) })
 	r.Network, r.Secure, r.Containers[0].Security, r.Containers[0].DNS = nil, nil, nil, nil
-	r.Timeout, r.OnTimeout, r.PausedRetention = new(w.longTimeout()), "", 0
+	r.Timeout, r.OnTimeout, r.PausedRetention = new(max(w.longTimeout(), 20000)), "", 0 // Without a timeout, it would refuse a sandbox that has one.
 	var got client.SandboxResponse
 	w.run(call{what: describe("create", r), needs: toWake(s), survivesCrash: true, do: func() (err error) {
 		got, err = s.tenant.CreateSandbox(w.ctx, r)
