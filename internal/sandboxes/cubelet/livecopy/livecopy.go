@@ -1,5 +1,5 @@
 // Package livecopy lets a backup get copies of running sandboxes from the cubelet of its machine. It uses a socket in
-// the cubelet's directory, so whoever can ask could read all saved state anyway.
+// the cubelet's directory, which only users who can already read all saved state may open.
 package livecopy
 
 import (
@@ -83,7 +83,7 @@ func answer(ctx context.Context, conn net.Conn, maker Maker) {
 	wanted, leave := context.WithCancel(ctx)
 	defer leave()
 	go func() { // ends with the connection
-		_, _ = io.Copy(io.Discard, conn)
+		_, _ = io.Copy(io.Discard, conn) // An error also means that the client has left.
 		leave()
 	}()
 	var last reply
@@ -94,7 +94,7 @@ func answer(ctx context.Context, conn net.Conn, maker Maker) {
 	if err != nil {
 		last = reply{Error: err.Error(), Conflict: errors.Is(err, fault.StateConflict)}
 	}
-	_ = json.NewEncoder(conn).Encode(last) // After a loan, nobody reads this.
+	_ = json.NewEncoder(conn).Encode(last) // A client that got its copy has disconnected by now.
 }
 
 // Borrow calls open with the copy of a sandbox, unless that does not run. The files lose their names when open returns.
