@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"path/filepath"
+	"math"
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
@@ -22,9 +22,9 @@ for n in range(1000):
 
 // measureCrashes times what it costs that files outlast a crash, and the recovery from one.
 func measureCrashes(ctx context.Context, r *rig) {
-	root := filepath.Join(r.Dir, "root")
-	unpack(ctx, r.makeWorkTemplate(ctx), root)
-	lasting, throwaway := client.SandboxCreateRequest{TemplateID: "work"}, client.SandboxCreateRequest{TemplateID: "work", Throwaway: true}
+	root, chosen := r.prepareProjects(ctx)
+	lasting, throwaway := withTwoCPUs("projects"), withTwoCPUs("projects")
+	throwaway.Throwaway = true
 	var cold, coldThrowaway, recovery samples
 	for range r.rounds {
 		bench.Check(r.Master.DeleteSandbox(ctx, r.create(ctx, lasting, &cold).SandboxID))
@@ -33,17 +33,25 @@ func measureCrashes(ctx context.Context, r *rig) {
 	r.ratio("sandbox.lasting_vs_throwaway.create", cold, coldThrowaway, "a cold create")
 
 	id := r.add(ctx, lasting)
-	ours := r.inSandbox(id)
-	r.timeJobs(ctx, r.chosenJobs(jobs), []place{r.inSandbox(r.add(ctx, throwaway)), ours}, func(j job, took []samples) {
-		r.ratio("sandbox.lasting_vs_throwaway."+j.name, took[1], took[0], "the same work in both")
-	})
+	ours, unprotected := r.inSandbox(id), r.inSandbox(r.add(ctx, throwaway))
+	product := 1.0
+	for _, p := range chosen {
+		total := r.timeProject(ctx, p, []place{unprotected, ours}, func(step job, took []samples) {
+			r.ratio("sandbox.lasting_vs_throwaway."+p.name+"."+step.name, took[1], took[0], "the same work in both")
+		})
+		product *= bench.P50(total[1]) / bench.P50(total[0])
+	}
+	r.report("sandbox.lasting_vs_throwaway", math.Pow(product, 1/float64(len(chosen))), "x", r.fewRounds(), "geometric mean of the projects' clone, install, type check and tests")
 	bench.Check(bench.Try("compare", func() { // The container must end before the rig.
 		runc := r.container(ctx, root, []string{"runc"}, nil, "/bin/sleep", "infinity").place()
-		r.timeJobs(ctx, []job{commits}, []place{runc, ours}, func(_ job, took []samples) {
+		r.timeJobs(ctx, []job{commits}, []place{runc, ours, unprotected}, func(_ job, took []samples) {
 			r.ratio("sandbox.fsync_vs_docker", took[1], took[0], "1,000 SQLite commits, over runc on the host's file system")
+			r.ratio("sandbox.fsync_vs_docker.throwaway", took[2], took[0], "the same without any flush")
 		})
 	}))
 
+	id = r.add(ctx, lasting) // without the projects' files
+	ours = r.inSandbox(id)
 	bench.Must(ours.time(ctx, manyFiles))
 	for range r.fewRounds() {
 		_, entry := hostdisk.Of(r.tb, r.Cluster).Sandbox(id)

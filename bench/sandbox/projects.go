@@ -37,17 +37,23 @@ func (p project) steps() []job {
 	}
 }
 
-// measureProjects works on each project in turn under runc, in a sandbox and under stock runsc, all with the same limits.
-func measureProjects(ctx context.Context, r *rig) {
-	chosen := slices.DeleteFunc(slices.Clone(projects), func(p project) bool { return r.project != "" && p.name != r.project })
+// prepareProjects makes the template "projects", and returns the directory of its files and the projects to work on.
+func (r *rig) prepareProjects(ctx context.Context) (root string, chosen []project) {
+	chosen = slices.DeleteFunc(slices.Clone(projects), func(p project) bool { return r.project != "" && p.name != r.project })
 	if len(chosen) == 0 {
 		bench.Check(fmt.Errorf("-project: no project is called %q", r.project))
 	}
-	root := filepath.Join(r.Dir, "root")
+	root = filepath.Join(r.Dir, "root")
 	unpack(ctx, r.starterFiles(ctx), root)
 	addMirror(ctx, root)
 	bench.Check(command(ctx, "tar", "-cf", root+".tar", "-C", root, "."))
 	r.makeTemplateOf(ctx, "projects", ociimage.File(root+".tar"))
+	return root, chosen
+}
+
+// measureProjects works on each project in turn under runc, in a sandbox and under stock runsc, all with the same limits.
+func measureProjects(ctx context.Context, r *rig) {
+	root, chosen := r.prepareProjects(ctx)
 	ours := r.inSandbox(r.add(ctx, withTwoCPUs("projects")))
 	const period = 100_000 // microseconds
 	limits := &specs.LinuxResources{
@@ -59,7 +65,9 @@ func measureProjects(ctx context.Context, r *rig) {
 		runsc := r.container(ctx, root, []string{r.stockRunsc(), "--network=none"}, limits, "/bin/sleep", "infinity").place()
 		var logSums [2]float64
 		for _, p := range chosen {
-			total := r.timeProject(ctx, p, []place{runc, ours, runsc})
+			total := r.timeProject(ctx, p, []place{runc, ours, runsc}, func(step job, took []samples) {
+				r.ratio("sandbox.project_vs_runc."+p.name+"."+step.name, took[1], took[0], fmt.Sprintf("over runc; stock runsc %.2f", bench.P50(took[2])/bench.P50(took[0])))
+			})
 			for i := range logSums {
 				logSums[i] += math.Log(bench.P50(total[1+i])/bench.P50(total[0])) / float64(len(chosen))
 			}
@@ -72,8 +80,8 @@ func measureProjects(ctx context.Context, r *rig) {
 	}))
 }
 
-// timeProject reports each step, and returns the times of whole rounds in each place.
-func (r *rig) timeProject(ctx context.Context, p project, places []place) (total []samples) {
+// timeProject passes the times of each step in each place to done, and returns those of whole rounds.
+func (r *rig) timeProject(ctx context.Context, p project, places []place, done func(step job, took []samples)) (total []samples) {
 	steps := p.steps()
 	total, took := make([]samples, len(places)), make([][3]samples, len(steps))
 	for _, where := range places { // fills the caches, without the long steps
@@ -94,7 +102,7 @@ func (r *rig) timeProject(ctx context.Context, p project, places []place) (total
 		}
 	}
 	for s, step := range steps {
-		r.ratio("sandbox.project_vs_runc."+p.name+"."+step.name, took[s][1], took[s][0], fmt.Sprintf("over runc; stock runsc %.2f", bench.P50(took[s][2])/bench.P50(took[s][0])))
+		done(step, took[s][:])
 	}
 	return total
 }

@@ -33,7 +33,7 @@ var runs = []run{
 	{"sandbox", "containerd", "-n 1", "sandbox.first_command_vs_containerd.cold sandbox.first_command_vs_containerd.warm"},
 	{"sandbox", "work", "-n 1 -work python", "sandbox.work_vs_native.python"},
 	{"sandbox", "projects", "-n 1 -project python", "sandbox.project_vs_runc sandbox.project_peer_vs_runc sandbox.project_vs_stock"},
-	{"sandbox", "crashes", "-n 1 -work python", "sandbox.lasting_vs_throwaway.python sandbox.fsync_vs_docker sandbox.recover_vs_cold"},
+	{"sandbox", "crashes", "-n 1 -project node", "sandbox.lasting_vs_throwaway.node.install sandbox.fsync_vs_docker sandbox.recover_vs_cold"},
 	{"sandbox", "drivers", "-n 1 -work python -drivers oci", "sandbox.driver_vs_native.oci.python"},
 	{"sandbox", "fork", "-n 1 -fork-size 2", "sandbox.clone_vs_cold sandbox.clone_vs_cold_sustained"},
 	{"sandbox", "share", "-n 1", "sandbox.clone_memory_share"},
