@@ -24,6 +24,7 @@ func TestFilesSurviveACrash(t *testing.T) {
 	r.run("a deleting timeout", checkTimeout)
 	r.run("a read-only root", func(r rig) { r.create("--read-only").crash() })
 	r.run("freed pages", checkFreedPages)
+	r.run("unnamed files", checkUnnamedFiles)
 	r.run("a file that is never synced", checkUnsynced)
 }
 
@@ -170,6 +171,20 @@ func checkFreedPages(r rig) {
 	if got := s.shell("[ -e old ] && md5sum <old || echo removed"); got != want && got != "removed" {
 		r.t.Errorf("a file whose removal was not synced has the checksum %s, want %s", got, want)
 	}
+}
+
+// The journal leaves out a file that was opened with O_TMPFILE, so it must record all of that file once it is linked.
+func checkUnnamedFiles(r rig) {
+	s := r.create()
+	saved := s.shell("probe hold-unnamed /root")
+	s.shell("seq 100000 >>" + saved)
+	s.do("pause")
+	s.do("resume")
+	s.shell(`fresh=$(probe hold-unnamed /tmp); seq 200000 >>$fresh; probe hold-unnamed /root; sync
+		probe link-through-proc $fresh fresh; probe link-through-proc ` + saved + ` saved; sync .
+		echo end >>$fresh; sync fresh`)
+	s.survives("linked files")
+	s.shell("(printf held; seq 100000) | cmp - saved; (printf held; seq 200000; echo end) | cmp - fresh")
 }
 
 func checkUnsynced(r rig) {

@@ -3,6 +3,7 @@ package crashes_test
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/hostdisk"
@@ -34,7 +36,10 @@ func start(t *testing.T, o cluster.Options) rig {
 	o.Env = append([]string{"PADDOCK_DRIVERS=runsc,oci"}, o.Env...)
 	c := cluster.Start(t, o)
 	applets := strings.Fields("cat chmod cmp dd find head ln md5sum mkdir mv rm seq sleep sort stat sync tail truncate xargs")
-	c.AddTemplate("box", service.BusyboxImage(t, c.Registry, applets...), "--memory", "256Mi", "--writable-layer-size", "256Mi")
+	probe, err := os.ReadFile(runtimetest.Build(t, "internal/sandboxes/cubelet/runtime/runtimetest/probe"))
+	c.Check(err)
+	files := append(service.BusyboxFiles(t, applets...), service.File{Name: "bin/probe", Body: string(probe), Mode: 0o755})
+	c.AddTemplate("box", service.Image(t, c.Registry, "busybox", files...), "--memory", "256Mi", "--writable-layer-size", "256Mi")
 	return rig{c, t}
 }
 

@@ -25,7 +25,7 @@ var differences = []difference{
 	{symptom: "`mknod` of a device on a volume fails with `Operation not permitted`", names: `/volume/umask/device`},
 	{symptom: "A FIFO or socket on a volume is gone after a start from files", names: `/volume/kept_special_files(/.*)?`, intermittent: true},
 	{symptom: "A program on a volume loses its setuid and setgid bits when root writes to it", names: `/volume/setuid_file/(write|truncate)-by-root`},
-	{symptom: "`open` with `O_TMPFILE` fails with `Is a directory` or `Operation not supported`", names: `.*/tmpfile(/linked)?`},
+	{symptom: "`open` with `O_TMPFILE` on a volume or a host mount fails with `Operation not supported`", names: `/volume/tmpfile(/linked)?`},
 	{symptom: "`lseek` with `SEEK_DATA` or `SEEK_HOLE` fails with `Invalid argument`", names: `test\.test_posix\.PosixTester\.test_fs_holes`},
 	{symptom: "`fcntl` with `F_NOTIFY` fails with `Invalid argument`", names: `test\.test_fcntl\.TestFcntl\.test_fcntl_64_bit`},
 	{

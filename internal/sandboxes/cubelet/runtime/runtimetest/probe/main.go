@@ -89,6 +89,14 @@ func run(what, first, second string) error {
 		return setDefaultACL(first)
 	case "new-modes":
 		return printNewModes(first)
+	case "unnamed":
+		return printUnnamedFiles(first)
+	case "hold-unnamed":
+		return holdUnnamed(first, second == "exclusive")
+	case "link-through-proc":
+		return linkThroughProc(first, second)
+	case "data-limit":
+		return printDataLimit()
 	case "everyday":
 		return everyday(first)
 	case "hog":
