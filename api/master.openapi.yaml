@@ -1352,6 +1352,36 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/sandbox/incidents:
+    get:
+      operationId: getCubeSandboxIncidents
+      tags:
+        - sandboxes
+      summary: List what Paddock or its surroundings did to a sandbox, also after it has terminated.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: strict
+          in: query
+          description: "true: fail if its host does not respond, instead of returning an incomplete list"
+          required: false
+          schema:
+            type: boolean
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/IncidentsResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/sandbox/info:
     get:
       operationId: getCubeSandboxInfo
@@ -3572,6 +3602,30 @@ paths:
                   name: data
                   size_bytes: 1073741824
                   status: AVAILABLE
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/volume/merge:
+    post:
+      operationId: postCubeVolumeMerge
+      tags:
+        - volumes
+      summary: Add the downloads that one volume has of a task to a recording.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VolumeMergeRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -6616,6 +6670,10 @@ components:
         reason:
           description: Why it was killed, if known; starts with a keyword such as "oom".
           type: string
+        incident_revision:
+          description: 0 while the sandbox's host has noticed no incident, and changes with each one. A caller that follows the incidents need only read them when it does.
+          type: integer
+          format: int64
       required:
         - code
     ExecProbe:
@@ -7038,6 +7096,41 @@ components:
             $ref: "#/components/schemas/NameValue"
       required:
         - port
+    HealthCheck:
+      description: An image's HEALTHCHECK, with Docker's defaults filled in.
+      type: object
+      properties:
+        command:
+          description: The program and its arguments.
+          type: array
+          items:
+            type: string
+        interval_ms:
+          description: The time between two attempts.
+          type: integer
+          format: int64
+        timeout_ms:
+          description: The timeout of one attempt.
+          type: integer
+          format: int64
+        start_period_ms:
+          description: The time from the start in which failures do not count.
+          type: integer
+          format: int64
+        start_interval_ms:
+          description: The time between two attempts in that period.
+          type: integer
+          format: int64
+        retries:
+          description: The number of failures after which the container is unhealthy.
+          type: integer
+      required:
+        - command
+        - interval_ms
+        - timeout_ms
+        - start_period_ms
+        - start_interval_ms
+        - retries
     Host:
       description: A machine that runs sandboxes.
       type: object
@@ -7955,6 +8048,72 @@ components:
           type: object
           additionalProperties:
             type: integer
+        health_check:
+          description: Docker's Healthcheck object in JSON, if the image has a check.
+          type: string
+    Incident:
+      description: Something that Paddock or its surroundings did to a sandbox, once or several times.
+      type: object
+      properties:
+        kind:
+          description: crash, host_lost, host_disk_full, egress_proxy, resolver, upstream_proxy, memory_limit, disk_limit, process_limit, download_missed or download_failed. Later releases may add values.
+          type: string
+        subject:
+          description: The destination or the URL, if the incident concerns one.
+          type: string
+        detail:
+          description: What happened.
+          type: string
+        count:
+          description: How often it happened, at least.
+          type: integer
+          format: int64
+        first_at:
+          description: When it first happened or was noticed.
+          type: string
+        last_at:
+          description: When it last did.
+          type: string
+      required:
+        - kind
+        - detail
+        - count
+        - first_at
+        - last_at
+    IncidentsResponse:
+      description: Contains the incidents of a sandbox.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        incidents:
+          description: In the order in which they became known.
+          type: array
+          items:
+            $ref: "#/components/schemas/Incident"
+        incomplete:
+          description: Why the list may lack incidents; empty if it is complete.
+          type: string
+        now:
+          description: When the list was read, by the clock of the sandbox's host.
+          type: string
+      required:
+        - requestID
+        - ret
+        - incidents
+        - now
     InjectRule:
       description: Sets a header on a sandbox's HTTPS requests to a domain. The host adds it, so the sandbox never has its value. A rule allows no traffic.
       type: object
@@ -8863,6 +9022,10 @@ components:
         version:
           description: Selects the version of a read-only mount; empty means the latest state. In a response it is the version that the sandbox sees.
           type: string
+        size_bytes:
+          description: Creates a missing volume of this size together with the sandbox. A create that waits for quota then holds none of it, and one that fails leaves no volume.
+          type: integer
+          format: int64
         downloads:
           description: Makes the volume a recording of the sandbox's downloads, which the sandbox itself cannot see. A writable mount records, and a read-only mount replays. A sandbox has at most one recording.
           $ref: "#/components/schemas/Downloads"
@@ -9258,7 +9421,10 @@ components:
           description: Says that the CPU of a create is only its client's default. A template's fixed size then replaces it, instead of failing the create.
           type: boolean
         default_mem:
-          description: The same for the memory.
+          description: Says the same of the memory. Running out of such memory is an incident.
+          type: boolean
+        default_disk:
+          description: Says that the create's writable layer size is only its client's default, so that filling it is an incident.
           type: boolean
         gpu:
           description: Asks for NVIDIA cards, which needs the grant "gpus". A create's replaces the template's.
@@ -10242,6 +10408,9 @@ components:
           description: The value from its create, or 0 if it has no idle pause.
           type: integer
           format: int64
+        throwaway:
+          description: Set if its files need not last, so that a crash ends it.
+          type: boolean
         idle:
           description: Set from the start of an idle pause until the sandbox runs again. Any use wakes it, and its timeout keeps running.
           type: boolean
@@ -11607,7 +11776,7 @@ components:
           description: The size of each of its sandboxes.
           $ref: "#/components/schemas/TemplateResources"
         image_config:
-          description: Its image's accounts; only with include_request.
+          description: Its image's accounts and health check; only with include_request.
           $ref: "#/components/schemas/TemplateImage"
     TemplateAnswer:
       description: Contains one template.
@@ -11694,7 +11863,7 @@ components:
           description: The size of each of its sandboxes.
           $ref: "#/components/schemas/TemplateResources"
         image_config:
-          description: Its image's accounts; only with include_request.
+          description: Its image's accounts and health check; only with include_request.
           $ref: "#/components/schemas/TemplateImage"
       required:
         - requestID
@@ -11930,6 +12099,9 @@ components:
         devcontainer_metadata:
           description: The label devcontainer.metadata.
           type: string
+        health_check:
+          description: The HEALTHCHECK of a converted image, which sandboxes do not run. That of a Dockerfile becomes the template's probe instead.
+          $ref: "#/components/schemas/HealthCheck"
     TemplateListAnswer:
       description: Contains a page of templates, newest first, followed by those whose build is in progress or has failed.
       type: object
@@ -12715,6 +12887,33 @@ components:
         - requestID
         - ret
         - data
+    VolumeMergeRequest:
+      description: Adds the downloads of one task to a recording.
+      type: object
+      properties:
+        requestID:
+          description: Returned in the response, to identify the request.
+          type: string
+        from:
+          description: The volume that a sandbox has recorded into; it does not change.
+          type: string
+        into:
+          description: The recording.
+          type: string
+        task:
+          description: The task whose downloads are added.
+          type: string
+        replace:
+          description: Drops all earlier downloads of the task. Otherwise only the answers to the same requests are replaced.
+          type: boolean
+        wait:
+          description: For how many seconds the merge is repeated while other merges have their turn, room is lacking or a host is away, up to a day. The default is an hour.
+          type: integer
+          format: int64
+      required:
+        - from
+        - into
+        - task
     VolumeMount:
       description: Mounts a host directory in a sandbox. The host's operator must allow the directory.
       type: object

@@ -1216,7 +1216,10 @@ components:
           description: Says that the CPU of a create is only its client's default. A template's fixed size then replaces it, instead of failing the create.
           type: boolean
         default_mem:
-          description: The same for the memory.
+          description: Says the same of the memory. Running out of such memory is an incident.
+          type: boolean
+        default_disk:
+          description: Says that the create's writable layer size is only its client's default, so that filling it is an incident.
           type: boolean
         gpu:
           description: Asks for NVIDIA cards, which needs the grant "gpus". A create's replaces the template's.

@@ -59,7 +59,10 @@ type ResourceSpec struct {
 	// DefaultCPU says that the CPU of a create is only its client's default. A template's fixed size then replaces it,
 	// instead of failing the create.
 	DefaultCPU bool `json:"default_cpu,omitempty"`
-	DefaultMem bool `json:"default_mem,omitempty"` // the same for the memory
+	// DefaultMem says the same of the memory. Running out of such memory is an incident.
+	DefaultMem bool `json:"default_mem,omitempty"`
+	// DefaultDisk says that the create's writable layer size is only its client's default, so that filling it is an incident.
+	DefaultDisk bool `json:"default_disk,omitempty"`
 	// GPU asks for NVIDIA cards, which needs the grant "gpus". A create's replaces the template's.
 	GPU *GPUSpec `json:"gpu,omitempty" strict:"true"`
 }

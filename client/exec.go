@@ -52,6 +52,9 @@ type ExecExit struct {
 	Signal       string `json:"signal,omitempty"`        // name of the signal that terminated the command, if any
 	SignalNumber int    `json:"signal_number,omitempty"` // 0 if there was no signal or its number is unknown
 	Reason       string `json:"reason,omitempty"`        // why it was killed, if known; starts with a keyword such as "oom"
+	// IncidentRevision is 0 while the sandbox's host has noticed no incident, and changes with each one. A caller
+	// that follows the incidents need only read them when it does.
+	IncidentRevision int64 `json:"incident_revision,omitempty"`
 }
 
 // ExecStreams connects a command to the caller.

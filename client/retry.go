@@ -55,6 +55,7 @@ var repeatable = map[string]apicall.Repeat{
 	"POST /cube/snapshot/persist":    apicall.OnFailover,
 	"DELETE /cube/snapshot":          apicall.OnFailover,
 	"POST /cube/volume":              apicall.OnFailover,
+	"POST /cube/volume/merge":        apicall.OnFailover,
 	"POST /cube/volume/persist":      apicall.OnFailover,
 }
 

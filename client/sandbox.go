@@ -61,6 +61,8 @@ type Sandbox struct {
 	Evicted bool `json:"evicted,omitempty"`
 	// IdlePauseMS is the value from its create, or 0 if it has no idle pause.
 	IdlePauseMS int64 `json:"idle_pause_ms,omitempty"`
+	// Throwaway is set if its files need not last, so that a crash ends it.
+	Throwaway bool `json:"throwaway,omitempty"`
 	// Idle is set from the start of an idle pause until the sandbox runs again. Any use
 	// wakes it, and its timeout keeps running.
 	Idle bool `json:"idle,omitempty"`

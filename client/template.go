@@ -34,7 +34,7 @@ type Template struct {
 	RequestedAlias string `json:"requested_alias,omitempty"`
 
 	Resources *TemplateResources `json:"resources,omitempty"`    // the size of each of its sandboxes
-	Image     *TemplateImage     `json:"image_config,omitempty"` // its image's accounts; only with include_request
+	Image     *TemplateImage     `json:"image_config,omitempty"` // its image's accounts and health check; only with include_request
 }
 
 // TemplateImage describes the accounts of a template's image, and its settings as a dev container.
@@ -42,6 +42,18 @@ type TemplateImage struct {
 	User                 string            `json:"user,omitempty"`                  // as after USER; empty means root
 	Users                map[string]uint32 `json:"users,omitempty"`                 // up to 500 uids by name; only if a build made the image
 	DevcontainerMetadata string            `json:"devcontainer_metadata,omitempty"` // the label devcontainer.metadata
+	// HealthCheck is the HEALTHCHECK of a converted image, which sandboxes do not run. That of a Dockerfile becomes the template's probe instead.
+	HealthCheck *HealthCheck `json:"health_check,omitempty"`
+}
+
+// HealthCheck is an image's HEALTHCHECK, with Docker's defaults filled in.
+type HealthCheck struct {
+	Command         []string `json:"command"`           // the program and its arguments
+	IntervalMS      int64    `json:"interval_ms"`       // the time between two attempts
+	TimeoutMS       int64    `json:"timeout_ms"`        // the timeout of one attempt
+	StartPeriodMS   int64    `json:"start_period_ms"`   // the time from the start in which failures do not count
+	StartIntervalMS int64    `json:"start_interval_ms"` // the time between two attempts in that period
+	Retries         int      `json:"retries"`           // the number of failures after which the container is unhealthy
 }
 
 // TemplateResources are the resources of each sandbox of a template, with units

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 )
@@ -41,6 +42,9 @@ type NamedVolumeMount struct {
 	// Version selects the version of a read-only mount; empty means the latest state.
 	// In a response it is the version that the sandbox sees.
 	Version string `json:"version,omitempty"`
+	// SizeBytes creates a missing volume of this size together with the sandbox. A create that waits for quota then
+	// holds none of it, and one that fails leaves no volume.
+	SizeBytes int64 `json:"size_bytes,omitempty"`
 	// Downloads makes the volume a recording of the sandbox's downloads, which the sandbox itself cannot see.
 	// A writable mount records, and a read-only mount replays. A sandbox has at most one recording.
 	Downloads *Downloads `json:"downloads,omitempty"`
@@ -124,4 +128,26 @@ type VolumeDeleteRequest struct {
 // continues in the background, and the call may be repeated.
 func (c *Client) DeleteVolume(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodDelete, "/cube/volume", VolumeDeleteRequest{Name: name}, nil)
+}
+
+// VolumeMergeRequest adds the downloads of one task to a recording.
+type VolumeMergeRequest struct {
+	RequestID string `json:"requestID"`           // returned in the response, to identify the request
+	From      string `json:"from" api:"required"` // the volume that a sandbox has recorded into; it does not change
+	Into      string `json:"into" api:"required"` // the recording
+	Task      string `json:"task" api:"required"` // the task whose downloads are added
+	// Replace drops all earlier downloads of the task. Otherwise only the answers to the same requests are replaced.
+	Replace bool `json:"replace,omitempty"`
+	// Wait is for how many seconds the merge is repeated while other merges have their turn, room is lacking or a
+	// host is away, up to a day. The default is an hour.
+	Wait int64 `json:"wait,omitempty"`
+}
+
+// DefaultMergeWait is the default of [VolumeMergeRequest.Wait].
+const DefaultMergeWait = 3600
+
+// MergeVolume lets many sandboxes record into one recording: each records into a volume of its own, which is merged
+// after the sandbox's delete. The merge runs in a sandbox of the template "base", and can be repeated.
+func (c *Client) MergeVolume(ctx context.Context, r VolumeMergeRequest) error {
+	return c.waiting(cmp.Or(r.Wait, DefaultMergeWait)).call(ctx, http.MethodPost, "/cube/volume/merge", r, nil)
 }

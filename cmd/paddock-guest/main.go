@@ -17,11 +17,13 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/guest"
+	"github.com/paddock-dev/paddock/internal/sandboxes/recording"
 	"github.com/paddock-dev/paddock/internal/workspaces/node/lfsfilter"
 	"github.com/paddock-dev/paddock/internal/workspaces/node/sudo"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
@@ -43,6 +45,13 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == guest.SSHFlag {
 		os.Exit(serveSSH(os.Args[2:]))
+	}
+	if len(os.Args) > 2 && os.Args[1] == recording.MergeFlag {
+		if err := recording.Merge(recording.MergeFrom, recording.MergeInto, os.Args[2], slices.Contains(os.Args[3:], recording.ReplaceFlag)); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
 	}
 	ctx, stop := untilStopped()
 	defer stop()

@@ -11,7 +11,7 @@ import (
 // of a listed root must be covered; roots that are not listed have no order.
 var layers = map[string][][]string{
 	"internal/sandboxes/cubelet": {
-		{"child", "diskbudget", "durable", "runtime", "sparse", "guestclient"},
+		{"child", "diskbudget", "durable", "runtime", "sparse", "guestclient", "incidents"},
 		{"cgroup", "gpu", "images", "layer", "mount", "network", "pinning", "readiness", "recordingdir", "sandboxlog", "savedstate"},
 		{"egressproxy", "guestfile", "livecopy", "packs", "prepared", "sysstat", "volume"},
 		{"egress", "trust", "hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
@@ -42,7 +42,7 @@ var layers = map[string][][]string{
 		{"moves"},
 		{"lifecycle", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
-		{"builds", "kubenodes", "overview", "recovery", "verify"},
+		{"builds", "kubenodes", "merges", "overview", "recovery", "verify"},
 		{"."},
 	},
 }

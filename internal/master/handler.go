@@ -38,7 +38,7 @@ func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) 
 	)
 	own = append(verify.Service{DB: m.db, Integrity: m.integrity, Images: m.verifier, Keys: m.keys}.Routes(), own...)
 	return slices.Concat(
-		m.templates.Routes(center), m.templates.TagRoutes(), m.builds.Routes(),
+		m.templates.Routes(center), m.templates.TagRoutes(), m.builds.Routes(), m.merges.Routes(),
 		m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
 		m.volumes.Routes(), m.placer.Routes(), m.backlog.Routes(), m.hosts.Routes(), m.reconciler.Routes(),
 		m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), m.overview.Routes(),

@@ -43,6 +43,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/masterkey"
+	"github.com/paddock-dev/paddock/internal/master/merges"
 	"github.com/paddock-dev/paddock/internal/master/moves"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/overview"
@@ -133,6 +134,7 @@ type Master struct {
 	cleaner     *templates.Cleaner
 	templates   *templates.Service
 	builds      *builds.Service
+	merges      *merges.Service
 	overview    overview.Service
 	gc          *templates.Collector
 	superseded  *templates.SupersededPruner
@@ -308,6 +310,7 @@ func New(d Deps) (m *Master, err error) {
 	m.builds = &builds.Service{
 		DB: m.db, Failpoint: failpoint, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access,
 	}
+	m.merges = &merges.Service{DB: m.db, Hosts: m.hostConns, Create: m.create, Lifecycle: m.lifecycle}
 	m.overview = overview.Service{DB: m.db, HostStaleAfter: c.Master.HostStaleAfter}
 	m.gc = templates.NewCollector(templates.CollectorConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,

@@ -93,6 +93,7 @@ const (
 	PathEncryptionKey    = "/internal/meta/encryption-key"
 	PathSecrets          = "/cube/secrets"
 	PathEgress           = "/cube/egress"
+	PathSandboxIncidents = "/cube/sandbox/incidents"
 	PathSandboxEgress    = "/cube/sandbox/egress"
 	PathVolume           = "/cube/volume"
 	PathVolumes          = "/cube/volumes"
@@ -100,6 +101,7 @@ const (
 	PathSnapshot         = "/cube/snapshot" // GET ?snapshot_id=, DELETE
 	PathSnapshotRoot     = "/cube/snapshot/root"
 	PathSnapshotPersist  = "/cube/snapshot/persist"
+	PathVolumeMerge      = "/cube/volume/merge"
 	PathVolumePersist    = "/cube/volume/persist"
 	PathVolumeRestore    = "/cube/volume/restore"
 	PathSchedule         = "/cube/schedule"

@@ -100,6 +100,7 @@ type ImageConfig struct {
 
 	Devcontainer string            `json:"devcontainer,omitempty"` // the label devcontainer.metadata
 	Users        map[string]uint32 `json:"users,omitempty"`        // uids by name, if a build made the image
+	HealthCheck  string            `json:"health_check,omitempty"` // Docker's Healthcheck object in JSON, if the image has a check
 }
 
 // TCArtifactRequest names an artifact.

@@ -109,12 +109,13 @@ func TestDownloads(t *testing.T) {
 		w.harness(t, "", "docker start -a kept; true").want(t, "", "kept: http://"+mirror+"/new")
 		w.harness(t, "", "docker rm kept").want(t, "kept\n")
 	})
-	t.Run("a lost log", func(t *testing.T) {
-		harness := w.harness(t, "--replay frozen", `docker create --name taken "$IMAGE" >/dev/null; echo created; cat`)
+	t.Run("the incidents outlast a removal by another server", func(t *testing.T) {
+		harness := w.harness(t, "--replay frozen", `docker run -d --name taken "$IMAGE" sh -c "wget -qO- http://$MIRROR/new; : >/done; sleep 1000" >/dev/null; echo created; cat`)
 		_, err := harness.output.ReadString('\n')
 		testkit.Must(t, err)
-		w.harness(t, "", "docker rm taken").want(t, "taken\n")
-		harness.want(t, "", "taken: ", "egress log")
+		w.Must("sandbox", "exec", w.sandboxOf(t, "taken").SandboxID, "--", "sh", "-c", "until [ -e /done ]; do sleep 0.1; done")
+		w.harness(t, "", "docker rm -f taken").want(t, "taken\n")
+		harness.want(t, "", "taken: http://"+mirror+"/new")
 	})
 	t.Run("a damaged body", func(t *testing.T) {
 		w.Must("sandbox", "run", "base", "--volume", "frozen:/r", "--", "sh", "-c", "cd /r && sed -i s/first/wrong/ $(grep -l ^first/a *)")

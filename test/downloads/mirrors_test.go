@@ -135,6 +135,14 @@ func (m *mirrors) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Host == assets && r.URL.Query().Get("signature") != signature:
 		http.Error(w, "the signature has expired", http.StatusForbidden)
 	default:
+		// Like the real registries, these choose the format of an index by the Accept header.
+		if strings.HasPrefix(r.URL.Path, "/simple/") {
+			w.Header().Set("Vary", "Accept")
+			w.Header().Set("Content-Type", "application/vnd.pypi.simple.v1+html")
+		} else if r.URL.Path == "/npm/greeting" {
+			w.Header().Set("Vary", "accept-encoding, accept")
+			w.Header().Set("Content-Type", "application/json")
+		}
 		w.Header().Set("Etag", `"`+digest(content)+`"`)
 		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(content))
 	}

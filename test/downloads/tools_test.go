@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,14 +35,13 @@ cargo fetch; tar -xzOf home/registry/cache/*/*.crate --wildcards '*/text'`},
 	{"curl", "curl -fsSL https://MIRROR/release"},
 }
 
-func TestPackageManagers(t *testing.T) {
-	if os.Getenv("TEST_REAL") == "" {
-		t.Skip("needs the package managers: run make test-all TESTS=test/downloads")
-	}
-	registries, internet := &mirrors{}, rig.NewInternet(t)
-	registries.publish("1.0.0")
-	internet.Serve(registries)
+// toolbox is a cluster whose sandboxes have the real programs, and the volume "recording".
+type toolbox struct {
+	*cluster.Cluster
+	mounts []string
+}
 
+func newToolbox(t *testing.T, internet *rig.Internet) toolbox {
 	// The sandboxes mount the tools where they are installed, so the image stays small.
 	tools, err := filepath.EvalSymlinks(service.Tool("package-managers"))
 	if err != nil {
@@ -57,35 +57,54 @@ func TestPackageManagers(t *testing.T) {
 	c.Check(ociimage.Push(t.Context(), image, ociimage.File(service.Downloaded(t, "harness-image.sh")), gzip.NoCompression, config))
 	c.AddTemplate("tools", image)
 	c.Must("volume", "create", "recording", "--size", "32Mi")
+	return toolbox{c, []string{"--mount", tools + ":" + tools + ":ro", "--mount", goDir + ":/goroot:ro"}}
+}
 
-	create := func(flags ...string) string {
-		flags = append(flags, "--memory", "1Gi", "--disk", "256Mi", "--timeout", "1h", "--mount", tools+":"+tools+":ro", "--mount", goDir+":/goroot:ro")
-		return strings.TrimSpace(c.Must(append([]string{"sandbox", "create", "tools"}, flags...)...))
-	}
-	shell := func(id, script string) string {
-		r := c.Try("sandbox", "exec", id, "--user", "root", "--timeout", "10m", "--", "bash", "-ec", "cd $(mktemp -d)\n"+strings.ReplaceAll(script, "MIRROR/", mirror+"/"))
-		return r.Stderr + r.Stdout
-	}
-	installAll := func(phase, option string) {
-		id := create(option, "recording")
-		for _, tool := range installs {
-			if got := shell(id, tool[1]); !strings.HasSuffix(got, "greeting 1.0.0\n") {
-				t.Errorf("%s, %s:\n%s", phase, tool[0], got)
-			}
-		}
-		log, err := c.Master.SandboxEgress(t.Context(), id)
-		c.Check(err)
-		for _, e := range log.Entries {
-			isAudit := strings.Contains(e.URL, "/-/npm/v1/security/") // a POST, which the recording notes
-			if e.Download == client.DownloadFailed || e.Download != "" && !(isAudit && option == "--record") {
-				t.Errorf("%s: the log has %+v", phase, e)
-			}
-		}
-		c.Must("sandbox", "delete", id)
-	}
+func (c toolbox) create(flags ...string) string {
+	args := []string{"sandbox", "create", "tools", "--memory", "1Gi", "--disk", "256Mi", "--timeout", "1h"}
+	return strings.TrimSpace(c.Must(slices.Concat(args, c.mounts, flags)...))
+}
 
-	live := create("--allow-internet-access")
-	if got := shell(live, aptUpdate); !strings.Contains(got, "is expired") {
+func (c toolbox) shell(id, script string) string {
+	r := c.Try("sandbox", "exec", id, "--user", "root", "--timeout", "10m", "--", "bash", "-ec", "cd $(mktemp -d)\n"+strings.ReplaceAll(script, "MIRROR/", mirror+"/"))
+	return r.Stderr + r.Stdout
+}
+
+// installAll runs scripts that each print the first greeting, in a sandbox that records or replays, and expects no incident.
+func (c toolbox) installAll(t *testing.T, phase, option string, scripts [][2]string) {
+	id := c.create(option, "recording")
+	for _, tool := range scripts {
+		if got := c.shell(id, tool[1]); !strings.HasSuffix(got, "greeting 1.0.0\n") {
+			t.Errorf("%s, %s:\n%s", phase, tool[0], got)
+		}
+	}
+	incidents, err := c.Master.SandboxIncidents(t.Context(), id, true)
+	c.Check(err)
+	for _, i := range incidents.List {
+		isAudit := strings.Contains(i.Subject, "/-/npm/v1/security/") // a POST, which the recording notes
+		if i.Kind != client.IncidentDownloadMissed || !isAudit || option != "--record" {
+			t.Errorf("%s: %s", phase, i)
+		}
+	}
+	c.Must("sandbox", "delete", id)
+}
+
+func needTools(t *testing.T) {
+	if os.Getenv("TEST_REAL") == "" {
+		t.Skip("needs the package managers: run make test-all TESTS=test/downloads")
+	}
+}
+
+func TestPackageManagers(t *testing.T) {
+	needTools(t)
+	registries, internet := &mirrors{}, rig.NewInternet(t)
+	registries.publish("1.0.0")
+	internet.Serve(registries)
+	c := newToolbox(t, internet)
+	installAll := func(phase, option string) { c.installAll(t, phase, option, installs) }
+
+	live := c.create("--allow-internet-access")
+	if got := c.shell(live, aptUpdate); !strings.Contains(got, "is expired") {
 		t.Errorf("without a recording, apt must refuse the index:\n%s", got)
 	}
 	c.Must("sandbox", "delete", live)

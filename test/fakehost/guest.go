@@ -355,6 +355,11 @@ func (h *Host) StatSandboxes(context.Context, *hostpb.StatSandboxesRequest) (*ho
 	return &hostpb.StatSandboxesResponse{}, nil
 }
 
+// GetIncidents returns an empty list.
+func (h *Host) GetIncidents(context.Context, *hostpb.GetIncidentsRequest) (*hostpb.GetIncidentsResponse, error) {
+	return &hostpb.GetIncidentsResponse{Incidents: &hostpb.Incidents{}}, nil
+}
+
 // GetEgressLog returns an empty log.
 func (h *Host) GetEgressLog(context.Context, *hostpb.GetEgressLogRequest) (*hostpb.GetEgressLogResponse, error) {
 	return &hostpb.GetEgressLogResponse{}, nil

@@ -172,7 +172,7 @@ func (h *Host) DeleteSandbox(_ context.Context, r *hostpb.DeleteSandboxRequest) 
 		h.fenced[id] = true
 		h.deleted[id] = h.deleted[id] || !model.LivesOn(r.GetReason())
 	}
-	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: h.truth()}, nil
+	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: h.truth(), Incidents: &hostpb.Incidents{}}, nil
 }
 
 // GetSandbox describes a sandbox.

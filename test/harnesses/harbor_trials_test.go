@@ -1,14 +1,19 @@
 package harnesses_test
 
 import (
+	"compress/gzip"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/miekg/dns"
 
+	"github.com/paddock-dev/paddock/test/harnesses/rig"
+	"github.com/paddock-dev/paddock/test/ociimage"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -62,9 +67,17 @@ func TestHarborTrials(t *testing.T) {
 }
 
 func (b backend) checkTrials(t *testing.T) {
+	for tag, file := range map[string]string{"healthy": "/ready", "unhealthy": "/never"} {
+		config := v1.Config{
+			Env: []string{rig.Path}, Entrypoint: []string{"sh", "-c", "sleep 7; : >/ready; exec sleep 1d"}, // longer than any head start
+			Healthcheck: &v1.HealthConfig{Test: []string{"CMD-SHELL", "test -e " + file}, Interval: time.Second, Retries: 20},
+		}
+		image := b.image[:strings.LastIndex(b.image, ":")+1] + tag
+		b.For(t).Check(ociimage.Push(t.Context(), image, ociimage.File(service.Downloaded(t, "harness-image.sh")), gzip.NoCompression, config))
+	}
 	// The checks of a group run at the same time. Those that change variables or hold a builder run alone.
 	for _, group := range []string{
-		"head_start times ignored_settings links large_downloads blocked_connections ports_of_a_name agent_timeouts",
+		"head_start health_check times ignored_settings links large_downloads blocked_connections ports_of_a_name agent_timeouts",
 		"slow_build",
 		"interactive_start",
 		"driver",

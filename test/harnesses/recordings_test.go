@@ -76,12 +76,13 @@ func startForRecordings(t *testing.T, o cluster.Options, sizes ...string) backen
 func TestRecordings(t *testing.T) {
 	needHarnesses(t)
 	var requests atomic.Int64
+	secret := rand.Text()
 	internet := egress.NewInternet(t)
 	internet.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if requests.Add(1); r.URL.Path == "/outage" {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
-		fmt.Fprint(w, rand.Text()) // No two responses are equal, unless they are recorded.
+		fmt.Fprint(w, secret, r.URL.Path) // A replay can know it only from the recording.
 	}))
 	b := startForRecordings(t, cluster.Options{Env: internet.Env}, "MEMORY_MB=256", "STORAGE_MB=64")
 	c := b.Cluster
@@ -131,9 +132,9 @@ func TestRecordings(t *testing.T) {
 // checkRecordedServices has a service download a file when it starts, and the main container install packages with apt and pip.
 func (b backend) checkRecordedServices(t *testing.T, internet *egress.Internet) {
 	b.Cluster = b.For(t)
-	mux := http.NewServeMux()
+	mux, secret := http.NewServeMux(), rand.Text()
 	mux.Handle("/", internet.Packages())
-	mux.HandleFunc("/random/", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, rand.Text()) })
+	mux.HandleFunc("/random/", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, secret, r.URL.Path) })
 	internet.Serve(mux)
 	b.AddTemplate("base", b.image, "--writable-layer-size", "64Mi", "--registry-username", "tester", "--registry-password", rig.Password)
 	b.Must("volume", "create", "tasks", "--size", "128Mi")

@@ -41,6 +41,14 @@ async def head_start() -> None:
     await expect(write_task("head-start", "", {"environment/Dockerfile": dockerfile, "solution/solve.sh": "mv /ready /seen"} | checking("ls /seen")))
 
 
+async def health_check() -> None:
+    """The Go test has pushed the image with two checks, of which the first passes after a while and the second never."""
+    files = {"solution/solve.sh": "mv /ready /seen"} | checking("ls /seen")
+    image = IMAGE.rpartition(":")[0]
+    await expect(write_task("healthy", f'[environment]\ndocker_image = "{image}:healthy"', files | {"environment/.keep": ""}))
+    await expect(write_task("unhealthy", f'[environment]\ndocker_image = "{image}:unhealthy"', files | {"environment/.keep": ""}), "HEALTHCHECK")
+
+
 async def times() -> None:
     files = {
         "environment/Dockerfile": f"FROM {IMAGE}\nCOPY old /\nRUN cp -p /old /seen-by-run",

@@ -197,12 +197,13 @@ var masterRoutes = map[string]probe{
 	"POST /internal/meta/encryption-key/rotate": {operator, ""},
 	"POST /internal/meta/encryption-key/reset":  {operator, ""},
 
-	"GET /cube/secrets":        {list, ""},
-	"GET /cube/secret":         {read, "?name=SECRET"},
-	"POST /cube/secret":        {write, `{"name":"SECRET","value":"v","exists":true}`},
-	"DELETE /cube/secret":      {write, `{"name":"SECRET"}`},
-	"GET /cube/egress":         {list, ""},
-	"GET /cube/sandbox/egress": {read, sandboxQuery},
+	"GET /cube/secrets":           {list, ""},
+	"GET /cube/secret":            {read, "?name=SECRET"},
+	"POST /cube/secret":           {write, `{"name":"SECRET","value":"v","exists":true}`},
+	"DELETE /cube/secret":         {write, `{"name":"SECRET"}`},
+	"GET /cube/egress":            {list, ""},
+	"GET /cube/sandbox/egress":    {read, sandboxQuery},
+	"GET /cube/sandbox/incidents": {read, sandboxQuery},
 
 	"GET /cube/volumes":   {list, ""},
 	"GET /cube/volume":    {read, "?name=VOLUME"},
@@ -210,6 +211,7 @@ var masterRoutes = map[string]probe{
 	"DELETE /cube/volume": {write, `{"name":"VOLUME"}`},
 
 	"POST /cube/snapshot/persist": {write, `{"snapshot_id":"SNAPSHOT"}`},
+	"POST /cube/volume/merge":     {write, `{"from":"VOLUME","into":"other","task":"default"}`},
 	"POST /cube/volume/persist":   {write, `{"name":"VOLUME"}`},
 	"POST /cube/volume/restore":   {write, `{"name":"VOLUME"}`},
 }

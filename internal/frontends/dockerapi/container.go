@@ -133,7 +133,7 @@ func (c *container) use() error {
 		c.s.recordFailure(c.name, c.failure)
 	}
 	if !c.used && !c.removed {
-		c.s.followDownloads(c, "")
+		c.s.beginTrial(c, "")
 	}
 	c.used = true
 	return c.unusable()
@@ -159,7 +159,7 @@ func (c *container) lose(cause error) error {
 		c.forget()
 	}
 	if !deleting && (errors.Is(cause, errRemoved) || errors.Is(cause, fault.SandboxGone)) {
-		defer c.s.downloadsOf(c).release()
+		defer c.trial().conclude()
 	}
 	return c.fail(cause)
 }

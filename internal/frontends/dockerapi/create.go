@@ -96,7 +96,7 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (c *
 			s.deletePart(part)
 		}
 	}()
-	if req.NamedVolumes, part, err = s.recordingFor(ctx, body, img); err != nil {
+	if req.NamedVolumes, part, err = s.recordingFor(body, img); err != nil {
 		return nil, err
 	}
 	created, err := retry(ctx, max(patience, s.Wait), func() (client.SandboxResponse, error) { return s.API.CreateSandbox(ctx, req) })
@@ -120,7 +120,7 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (c *
 		return nil, err
 	}
 	c = s.register(c)
-	s.followDownloads(c, part)
+	s.beginTrial(c, part)
 	return c, c.use()
 }
 

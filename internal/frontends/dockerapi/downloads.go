@@ -5,21 +5,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 	"unicode"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
-// maxTaskPrefix leaves room for a hash in the name of a task, which has at most 128 characters.
-const maxTaskPrefix = 110
+const (
+	// maxTaskPrefix leaves room for a hash in the name of a task, which has at most 128 characters.
+	maxTaskPrefix = 110
+	maxPartPrefix = 100    // characters of the recording's name
+	mergeTemplate = "base" // the server's merges need it
+)
 
 // taskOf returns the task of a recording that has the downloads of an image's containers. It is named after the image,
 // because an image's ID differs between installations. The hash keeps apart names that differ only in punctuation.
@@ -34,150 +34,52 @@ func taskOf(ref string, img image) string {
 	return readable[:min(len(readable), maxTaskPrefix)] + "-" + digest([]byte(name))[:12]
 }
 
-// recordingFor returns the volumes of a new container, and the name of its part if it records. After an error, or if
-// the create fails, the caller must delete that part.
-func (s *Server) recordingFor(ctx context.Context, body *createBody, img image) (mounts []client.NamedVolumeMount, part string, err error) {
+// recordingFor returns the volumes of a new container. A volume has one writer, so a container records into a temporary
+// one, its part, which is merged into the recording after the container's removal.
+func (s *Server) recordingFor(body *createBody, img image) (mounts []client.NamedVolumeMount, part string, _ error) {
 	if s.Recording == nil || body.offline() {
 		return nil, "", nil
 	}
 	mount := *s.Recording
 	mount.Downloads = &client.Downloads{Task: taskOf(body.Image, img), Live: mount.Downloads.Live}
 	if !mount.ReadOnly {
-		part, err = s.createPart(ctx)
-		mount.Name = part
-	}
-	return []client.NamedVolumeMount{mount}, part, err
-}
-
-// downloads is what a server still has to do for a container that records or replays.
-type downloads struct {
-	c       *container
-	task    string
-	part    string // its temporary volume, if it records and this server has created it
-	checked sync.Once
-	sound   bool // the log was read, and shows no fault of the recording
-	saved   sync.Once
-}
-
-// followDownloads makes the server report the misses of a container, if that records or replays.
-func (s *Server) followDownloads(c *container, part string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, m := range c.sandbox.NamedVolumes {
-		if m.Downloads != nil && (s.downloads[c.id] == nil || part != "") {
-			s.downloads[c.id] = &downloads{c: c, task: m.Downloads.Task, part: part}
-		}
-	}
-}
-
-func (s *Server) downloadsOf(c *container) *downloads {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.downloads[c.id]
-}
-
-// check reports the downloads that have not worked. It must precede the sandbox's delete, which deletes the log.
-// d may be nil.
-func (d *downloads) check() {
-	if d == nil {
-		return
-	}
-	d.checked.Do(func() {
-		c, ctx := d.c, context.WithoutCancel(d.c.s.ctx)
-		if c.failed() != nil { // It has been reported already.
-			return
-		}
-		log, err := retry(ctx, patience, func() (*client.EgressLog, error) { return c.s.API.SandboxEgress(ctx, c.sandbox.SandboxID) })
+		disk, err := sandbox.Bytes(cmp.Or(s.Disk, DefaultDisk), "Gi")
 		if err != nil {
-			c.s.recordFailure(c.name, fmt.Errorf("its egress log, which lists the misses of the recording, is lost: %w", err))
+			return nil, "", err
+		}
+		part = fmt.Sprintf("%.*s.part-%s", maxPartPrefix, mount.Name, randomID()[:12])
+		mount.Name, mount.SizeBytes = part, min(s.recordingBytes, max(disk, sandbox.MinVolumeBytes))
+	}
+	return []client.NamedVolumeMount{mount}, part, nil
+}
+
+// saveDownloads merges what a container has recorded, unless Paddock has failed it. Its sandbox must be gone.
+func (t *trial) saveDownloads() {
+	s, ctx := t.c.s, context.WithoutCancel(t.c.s.ctx)
+	t.mu.Lock()
+	sound := !t.spoiled && t.c.failed() == nil
+	t.mu.Unlock()
+	if t.part != "" && sound {
+		req := client.VolumeMergeRequest{From: t.part, Into: s.Recording.Name, Task: t.task, Wait: client.Seconds(max(patience, s.Wait))}
+		if _, err := retry(ctx, patience, func() (struct{}, error) { return struct{}{}, s.API.MergeVolume(ctx, req) }); err != nil {
+			s.recordFailure(t.c.name, fmt.Errorf("its downloads are not in the recording yet; add them with `paddock volume merge %s %s %s`, and then delete %[1]s: %[4]w",
+				req.From, req.Into, req.Task, err))
 			return
 		}
-		d.sound = true
-		for _, e := range log.Entries {
-			switch e.Download {
-			case "":
-			case client.DownloadMissed:
-				c.s.recordMiss(c.name, d.describe(e))
-			default:
-				d.sound = false
-				c.s.recordFailure(c.name, d.describe(e))
-			}
-		}
-		if log.Dropped > 0 {
-			c.s.recordFailure(c.name, errors.New("its egress log has dropped entries, which may have been misses of the recording"))
-		}
-	})
-}
-
-// describe includes the task, because it names the image of a container whose own name is random.
-func (d *downloads) describe(e client.EgressEntry) error {
-	subject := "its downloads"
-	if e.Name != "" {
-		subject = fmt.Sprintf("%s:%d", e.Name, e.Port)
 	}
-	return fmt.Errorf("%s: %s (task %s)", cmp.Or(e.URL, subject), e.Reason, d.task)
+	s.deletePart(t.part)
 }
 
-// save starts to move what the container has recorded into the recording. The sandbox must be gone, and check must
-// have been called. d may be nil.
-func (d *downloads) save() {
-	if d == nil {
+// deletePart does nothing if the name is empty.
+func (s *Server) deletePart(name string) {
+	if name == "" {
 		return
 	}
-	s := d.c.s
-	d.saved.Do(func() {
-		s.merges.Go(func() {
-			defer s.deletePart(d.part)
-			if d.part == "" || !d.sound {
-				return
-			}
-			if err := s.merge(context.WithoutCancel(s.ctx), d.part, d.task); err != nil {
-				s.recordFailure(d.c.name, fmt.Errorf("its downloads could not be added to the recording %s: %w", s.Recording.Name, err))
-			}
-		})
-	})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.downloads, d.c.id)
-}
-
-// release does in the background what follows a removal, for a sandbox that something else has ended. Its part would
-// otherwise count against the quota until the server stops. d may be nil.
-func (d *downloads) release() {
-	if d == nil {
-		return
+	ctx := context.WithoutCancel(s.ctx)
+	_, err := retry(ctx, revokeTimeout, func() (struct{}, error) { return struct{}{}, s.API.DeleteVolume(ctx, name) }, fault.VolumeInUse)
+	if err != nil && !errors.Is(err, fault.VolumeNotFound) {
+		s.Warn("a temporary volume may remain, so run `paddock volume delete " + name + "`: " + err.Error())
 	}
-	done := d.c.s.track()
-	go func() {
-		defer done()
-		d.check()
-		d.save()
-	}()
-}
-
-// finishDownloads checks the containers that remain when the server has stopped, and completes the recording.
-// It removes those that record, because a volume cannot be read while a sandbox writes to it.
-func (s *Server) finishDownloads() {
-	s.mu.Lock()
-	remaining := slices.Collect(maps.Values(s.downloads))
-	s.mu.Unlock()
-	var group errgroup.Group
-	group.SetLimit(maxParallel)
-	for _, d := range remaining {
-		group.Go(func() error {
-			if d.part == "" {
-				d.check()
-			} else if err := d.c.remove(context.WithoutCancel(s.ctx)); err != nil {
-				s.recordFailure(d.c.name, fmt.Errorf("its downloads stay in the volume %s, because its removal failed: %w", d.part, err))
-			}
-			return nil
-		})
-	}
-	_ = group.Wait() // never fails
-	defer time.AfterFunc(longMerge, func() {
-		s.Warn("downloads are still being added to the recording; if you interrupt this, delete the volumes with .part- in their names")
-	}).Stop()
-	s.merges.Wait()
 }
 
 // checkRecording makes a missing volume or template stop the server before its first container.

@@ -247,6 +247,12 @@ func (e *execution) run(x *execClient, req client.ExecRequest) (int, error) {
 		return containerlink.ExitDenied, startError("the working directory must be an absolute path")
 	}
 	exit, err := e.execute(x, req)
+	if err == nil {
+		c.trial().checkAfter(exit)
+		if err := c.failed(); err != nil {
+			return exitKilled, err
+		}
+	}
 	switch {
 	case err == nil && exit.SignalNumber == sigkill:
 		// The end of a sandbox also kills its commands, and that must not pass for a result.

@@ -167,7 +167,11 @@ func (c *container) serveWait(w http.ResponseWriter, r request) error {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = http.NewResponseController(w).Flush() // the client may have left
-	if err := c.await(r.Context(), ready); err != nil {
+	if err = c.await(r.Context(), ready); err == nil {
+		c.trial().check(patience)
+		err = c.failed()
+	}
+	if err != nil {
 		// A body with any status could pass for a result. Docker's CLI prints one that is not JSON, and docker-py raises.
 		_, _ = io.WriteString(w, err.Error())
 		return nil //nolint:nilerr // the response has begun
@@ -291,6 +295,7 @@ func (c *container) autoRemove(done func()) {
 	if c.await(c.s.ctx, func() bool { return c.state.Readers == 0 && c.execs == 0 }) != nil {
 		return
 	}
+	c.trial().check(patience) // A client that waits for the removal must not get the status of a failed container.
 	if err := c.remove(c.s.ctx); err != nil {
 		_ = c.lose(err) // a client may be waiting for the removal
 	}
@@ -298,8 +303,7 @@ func (c *container) autoRemove(done func()) {
 
 // remove deletes the container's sandbox.
 func (c *container) remove(ctx context.Context) error {
-	api, id, downloads := c.s.API, c.sandbox.SandboxID, c.s.downloadsOf(c)
-	downloads.check()
+	api, id := c.s.API, c.sandbox.SandboxID
 	_, err := retry(ctx, patience, func() (struct{}, error) {
 		labels := c.labels(true)
 		latest, err := api.GetSandbox(ctx, id)
@@ -323,10 +327,8 @@ func (c *container) remove(ctx context.Context) error {
 		return struct{}{}, err
 	})
 	if err == nil {
-		downloads.save()
 		c.forget()
-	} else if downloads != nil {
-		_ = c.lose(err) // Its log has been read for the last time, so later misses would go unnoticed.
+		c.trial().conclude()
 	}
 	return err
 }

@@ -187,7 +187,7 @@ func (s *Server) sandboxRequest(b *createBody, img image) (r client.SandboxCreat
 	h := &b.HostConfig
 	size := &client.ResourceSpec{
 		CPU: cmp.Or(quantity(h.milliCPU(), "m"), s.CPU), Mem: cmp.Or(quantity(h.Memory, "B"), s.Memory), Shm: quantity(h.ShmSize, "B"),
-		DefaultCPU: h.milliCPU() == 0, DefaultMem: h.Memory == 0,
+		DefaultCPU: h.milliCPU() == 0, DefaultMem: h.Memory == 0, DefaultDisk: true,
 	}
 	if size.GPU, err = h.gpu(); err != nil {
 		return r, err

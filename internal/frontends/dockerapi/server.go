@@ -69,8 +69,7 @@ type Server struct {
 	work       sync.WaitGroup
 
 	recordingBytes int64 // the size of the recording's volume
-	merges         sync.WaitGroup
-	merging        sync.Mutex // held while a part is merged into the recording
+	conclusions    sync.WaitGroup
 
 	imageConfigs sync.Map // template ID to imageConfig
 	imageIDs     sync.Map // image ID to image
@@ -78,7 +77,7 @@ type Server struct {
 	mu         sync.Mutex
 	containers map[string]*container // by ID
 	execs      map[string]*execution // by ID
-	downloads  map[string]*downloads // by the ID of their container
+	trials     map[string]*trial     // by the ID of their container
 	failures   []Failure
 	cleanups   int       // stops and removals in progress
 	lastCall   time.Time // when the last call began, or the last cleanup ended
@@ -99,7 +98,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	}
 	s := &Server{
 		Config: c, tenant: caller.TenantID, tenantName: caller.Tenant, platform: limits.Platform,
-		containers: map[string]*container{}, execs: map[string]*execution{}, downloads: map[string]*downloads{},
+		containers: map[string]*container{}, execs: map[string]*execution{}, trials: map[string]*trial{},
 	}
 	if err := s.checkRecording(ctx); err != nil {
 		return nil, err
@@ -123,7 +122,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	s.stop()
 	s.mu.Unlock()
 	s.work.Wait()
-	s.finishDownloads()
+	s.finishTrials()
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}

@@ -368,5 +368,8 @@ func execExit(e *hostpb.ExecExited) *client.ExecExit {
 	if e == nil {
 		return nil
 	}
-	return &client.ExecExit{Code: int(e.GetExitCode()), Signal: e.GetSignal(), SignalNumber: int(e.GetSignalNumber()), Reason: e.GetError()}
+	return &client.ExecExit{
+		Code: int(e.GetExitCode()), Signal: e.GetSignal(), SignalNumber: int(e.GetSignalNumber()), Reason: e.GetError(),
+		IncidentRevision: e.GetIncidentRevision(),
+	}
 }

@@ -104,7 +104,7 @@ func (svc *Service) serveCreate(r *http.Request, req roleapi.BuildSandboxRequest
 	if err := svc.Failpoint("master.build.before_create"); err != nil {
 		return resp, err
 	}
-	s, err := svc.Create.CreateForBuild(auth.WithPrincipal(ctx, owner), client.SandboxCreateRequest{
+	s, err := svc.Create.CreateHelper(auth.WithPrincipal(ctx, owner), client.SandboxCreateRequest{
 		TemplateID: string(image), Timeout: new(int64(idleSeconds)), Throwaway: true, Secure: new(true), Network: netpolicy.ForBuild(k.Build.Network), Scope: k.DistributionScope,
 		Labels: map[string]string{spec.LabelBuildJob: string(job), spec.LabelBuildRunning: "true"}, Containers: []client.Container{{Resources: spec.BuildResources(k.Build)}},
 	}, (req.ExtraBytes+disk+1<<20-1)&^(1<<20-1))

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
@@ -272,6 +273,9 @@ func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause 
 	if err := p.volumes().Abandon(ctx, tx, s.ID); err != nil {
 		return err
 	}
+	if err := volumes.Withdraw(ctx, tx, s.ID, p.newVolumes); err != nil {
+		return err
+	}
 	if before.State == sandbox.Terminating || before.State == sandbox.Terminated {
 		if s.HostID == "" {
 			return nil
@@ -296,14 +300,18 @@ func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause 
 	return err
 }
 
-// CreateForBuild creates a sandbox for the principal of ctx, with a writable layer of the given
+// CreateHelper creates a sandbox in which the master works for the principal of ctx, with a writable layer of the given
 // size in place of the template's.
-func (svc *Service) CreateForBuild(ctx context.Context, req client.SandboxCreateRequest, writable int64) (sandbox.Sandbox, error) {
+func (svc *Service) CreateHelper(ctx context.Context, req client.SandboxCreateRequest, writable int64) (sandbox.Sandbox, error) {
 	start := time.Now()
 	var s sandbox.Sandbox
-	err := svc.awaitingHosts(ctx, func() (err error) {
-		s, _, _, err = svc.create(ctx, cmp.Or(auth.PrincipalOf(ctx).TenantName, "default"), req, writable, nil)
-		return err
+	var job waitable
+	job.readVolumes(req)
+	err := svc.withVersions(ctx, job.readOnly, func() error {
+		return svc.awaitingHosts(ctx, func() (err error) {
+			s, _, _, err = svc.create(ctx, cmp.Or(auth.PrincipalOf(ctx).TenantName, "default"), req, writable, nil)
+			return err
+		})
 	})
 	svc.observeCreate(start, err)
 	return s, err

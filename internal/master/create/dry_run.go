@@ -54,6 +54,9 @@ func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest
 		if err := p.checkGrants(ctx, tx); err != nil {
 			return err
 		}
+		if p.newVolumes, p.newVolumeBytes, err = p.volumes().Missing(ctx, tx); err != nil {
+			return err
+		}
 		needs, err := p.volumes().Check(ctx, tx)
 		p.require(needs)
 		return err

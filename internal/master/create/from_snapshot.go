@@ -144,7 +144,7 @@ func inheritContainer(c, was client.Container) client.Container {
 	case old != nil:
 		c.Resources = &client.ResourceSpec{
 			CPU: cmp.Or(own.CPU, old.CPU), Mem: cmp.Or(own.Mem, old.Mem), Shm: cmp.Or(own.Shm, old.Shm), Limit: own.Limit,
-			GPU: cmp.Or(own.GPU, old.GPU),
+			GPU: cmp.Or(own.GPU, old.GPU), DefaultMem: own.DefaultMem || own.Mem == "" && old.DefaultMem, DefaultDisk: own.DefaultDisk || old.DefaultDisk,
 		}
 	}
 	return c

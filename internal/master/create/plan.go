@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
@@ -71,6 +72,9 @@ type plan struct {
 
 	volumeMounts []*hostpb.VolumeMount // set when a host is chosen
 	readOnly     []readOnlyMount       // set by resolveVersions
+
+	newVolumes     []sandbox.Volume // that the create makes
+	newVolumeBytes int64
 }
 
 // newPlan starts the plan of a sandbox that belongs to the caller's tenant. auth.open_guests is for
@@ -336,6 +340,11 @@ func newToken() string {
 
 // hasVolumes reports whether a request mounts a volume for writing.
 func hasVolumes(r client.SandboxCreateRequest) bool { return len(spec.Writable(r.NamedVolumes)) > 0 }
+
+// demand returns what the create takes of its tenant's quota.
+func (p *plan) demand() quota.Demand {
+	return quota.ForCreate(p.row.Resources).Add(quota.Demand{DiskBytes: p.newVolumeBytes}, 1)
+}
 
 func (p *plan) volumes() volumes.Mounts {
 	return volumes.Mounts{Tenant: p.owner, List: spec.Writable(p.req.NamedVolumes)}

@@ -2,6 +2,7 @@ package create
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,17 +50,45 @@ func (svc *Service) storeVersions(ctx context.Context, names []string) error {
 		return err
 	}
 	for _, name := range names {
-		v, refusal := store.Read(ctx, svc.DB, func(tx *store.Tx) (volumes.Version, error) {
-			return volumes.Resolve(ctx, tx, owner, client.NamedVolumeMount{Name: name})
-		})
-		if refusal != nil || v.Name != "" {
-			continue
-		}
-		if err := svc.Copies.StoreVersion(ctx, v.Volume); err != nil {
+		if err := svc.storeVersion(ctx, owner, name); err != nil {
 			return fmt.Errorf("store volume %s for read-only mounts: %w", name, err)
 		}
 	}
 	return nil
+}
+
+// storeVersion takes its turn among the merges into a volume, so the version has every merge that was complete before.
+func (svc *Service) storeVersion(ctx context.Context, owner, name string) error {
+	resolve := func(ctx context.Context) (v volumes.Version, stored bool) {
+		v, refusal := store.Read(ctx, svc.DB, func(tx *store.Tx) (volumes.Version, error) {
+			return volumes.Resolve(ctx, tx, owner, client.NamedVolumeMount{Name: name})
+		})
+		return v, refusal != nil || v.Name != "" && !v.Merging
+	}
+	if _, stored := resolve(ctx); stored {
+		return nil
+	}
+	return svc.Copies.WithLock(ctx, volumes.MergeLock(owner, name), func(ctx context.Context) error {
+		if v, stored := resolve(ctx); !stored && !v.Merging {
+			return svc.Copies.StoreVersion(ctx, v.Volume)
+		}
+		return nil
+	})
+}
+
+// maxVersionRaces bounds how often a create stores its versions again, because a writer has come and gone meanwhile.
+const maxVersionRaces = 5
+
+// withVersions runs create once the named volumes have versions.
+func (svc *Service) withVersions(ctx context.Context, names []string, create func() error) error {
+	for races := 0; ; races++ {
+		if err := svc.storeVersions(ctx, names); err != nil {
+			return err
+		}
+		if err := create(); !errors.Is(err, volumes.ErrChanged) || races == maxVersionRaces {
+			return err
+		}
+	}
 }
 
 // resolveVersions puts the versions of the read-only mounts into the request, which merge then stores. known has

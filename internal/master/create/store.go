@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/quota"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -137,7 +138,13 @@ func (p *plan) store(ctx context.Context, tx *store.Tx, guard deletion.Guard) (e
 	if err := p.checkGrants(ctx, tx); err != nil {
 		return err
 	}
-	if err := account.Take(quota.ForCreate(p.row.Resources)); err != nil {
+	if p.newVolumes, p.newVolumeBytes, err = p.volumes().Missing(ctx, tx); err != nil {
+		return err
+	}
+	if err := account.Take(p.demand()); err != nil {
+		return err
+	}
+	if err := volumes.Add(ctx, tx, p.newVolumes...); err != nil {
 		return err
 	}
 	needs, err := p.volumes().Acquire(ctx, tx, p.row.ID, guard)

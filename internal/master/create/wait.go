@@ -13,7 +13,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
-	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
@@ -54,10 +53,9 @@ func (w *waitable) read(r *http.Request, req *client.SandboxCreateRequest) (err 
 func (svc *Service) createWhenRoom(r *http.Request, w *waitable) error {
 	ctx := r.Context()
 	attempt := func(room *backlog.Room) error {
-		if err := svc.storeVersions(ctx, w.readOnly); err != nil {
-			return err
-		}
-		return svc.explainRevoked(ctx, w.requestID, svc.awaitingHosts(ctx, func() error { return w.create(ctx, room) }))
+		return svc.withVersions(ctx, w.readOnly, func() error {
+			return svc.explainRevoked(ctx, w.requestID, svc.awaitingHosts(ctx, func() error { return w.create(ctx, room) }))
+		})
 	}
 	if w.wait == 0 {
 		return attempt(nil)
@@ -136,7 +134,7 @@ func (w *waitable) needs(ctx context.Context) (request backlog.Request, valid bo
 		}
 		request.Sandboxes = append(request.Sandboxes, s)
 		if caller.Quota != (tenant.Quota{}) {
-			request.Quota = request.Quota.Add(quota.ForCreate(p.row.Resources), 1)
+			request.Quota = request.Quota.Add(p.demand(), 1)
 		}
 	}
 	return request, true

@@ -15,7 +15,7 @@ const maxTypes = 64
 
 // types lists what can follow each kind in the type of an event.
 var types = map[string][]string{
-	"sandbox":  append(names(sandbox.Machine.States()), "updated", "snapshotted"),
+	"sandbox":  append(names(sandbox.Machine.States()), "updated", "snapshotted", "incident"),
 	"template": names(template.Definitions.States()),
 	"job":      names(template.Jobs.States()),
 	"host":     {"registered", "ready", "not_ready", "unknown", "cordoned", "uncordoned", "draining", "removed"},

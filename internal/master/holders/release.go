@@ -33,6 +33,9 @@ func (svc *Service) ReleaseHost(ctx context.Context, tx *store.Tx, id host.ID) (
 		return nil, err
 	}
 	for _, s := range sandboxes {
+		if err := sandboxdb.NoteHostLost(ctx, tx, s); err != nil {
+			return nil, err
+		}
 		c, err := svc.ReleaseSandbox(ctx, tx, s)
 		if err != nil {
 			return nil, err

@@ -20,6 +20,7 @@ import (
 // ReconcileSandbox corrects a row from its host's report, which is nil if the host does not have
 // the sandbox.
 func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, reported *hostpb.Sandbox, now time.Time) error {
+	svc.followIncidents(ctx, row, reported)
 	if reported != nil && slices.Contains(stable, row.State) && reported.GetGeneration() < int64(row.Lifecycle.Generation) {
 		c, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, row.ID) })
 		if err != nil {

@@ -114,6 +114,11 @@ func (r *resumer) use(ctx context.Context) error {
 func (svc *Service) endOrRelease(
 	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, reason string,
 ) (sandbox.Sandbox, error) {
+	if reported == nil && !s.Ended() {
+		if err := sandboxdb.NoteHostLost(ctx, tx, s); err != nil {
+			return s, err
+		}
+	}
 	if reported == nil || sandbox.HostNote(reported.GetReason()).BlamesHost() {
 		if err := holders.OutdateIfRan(ctx, tx, reported); err != nil {
 			return s, err

@@ -159,7 +159,10 @@ func (svc *Service) RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID
 	resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.DeleteSandbox,
 		&hostpb.DeleteSandboxRequest{SandboxId: string(id), Reason: reason, Fence: !sandbox.IsValidation(string(id))})
 	svc.Fleet.ObserveUsage(h, resp.GetTruth())
-	return err
+	if err != nil {
+		return err
+	}
+	return svc.keepLastIncidents(ctx, id, h, resp)
 }
 
 // markTerminated finishes a termination that the host has confirmed.

@@ -63,6 +63,7 @@ func (svc *Service) finishFromHostState(
 func (svc *Service) finishTransition(
 	ctx context.Context, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error,
 ) (next sandbox.Sandbox, err error) {
+	svc.followIncidents(ctx, s, reported) // Once it is paused, the sandbox may leave this host.
 	err = svc.update(ctx, s.ID, func(tx *store.Tx, row sandbox.Sandbox) (err error) {
 		if next = row; next.State != s.State || next.Lifecycle.Generation != s.Lifecycle.Generation {
 			return nil // The response is stale.

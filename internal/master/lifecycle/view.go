@@ -61,6 +61,7 @@ func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 	view.NamedVolumes = spec.NamedVolumes(s)
 	view.Moving = s.Moving()
 	view.IdlePauseMS = s.Options.IdlePauseMS
+	view.Throwaway = s.Options.Throwaway
 	view.Idle = s.Idle()
 	view.Phase = string(s.Phase())
 	view.Evicted = s.Evicted()

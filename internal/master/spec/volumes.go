@@ -24,6 +24,12 @@ func checkNamedVolumes(list []client.NamedVolumeMount, hostMounts []*hostpb.Host
 		if m.Version != "" && !m.ReadOnly {
 			return fault.New(fault.InvalidInput, "volume %s: a version can only be mounted with read_only", m.Name)
 		}
+		if m.SizeBytes != 0 && m.ReadOnly {
+			return fault.New(fault.InvalidInput, "volume %s: a read-only mount cannot create its volume", m.Name)
+		}
+		if err := sandbox.CheckVolumeSize(m.SizeBytes); m.SizeBytes != 0 && err != nil {
+			return err
+		}
 		if slices.ContainsFunc(list[:i], func(o client.NamedVolumeMount) bool { return o.Name == m.Name }) {
 			return fault.New(fault.InvalidInput, "named_volumes lists volume %s twice", m.Name)
 		}

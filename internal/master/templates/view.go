@@ -132,8 +132,8 @@ func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, re
 		if err != nil && !errors.Is(err, fault.ArtifactNotFound) {
 			return t, err
 		}
-		if a.Users != nil || a.Devcontainer != "" {
-			t.Image = &client.TemplateImage{User: a.User, Users: a.Users, DevcontainerMetadata: a.Devcontainer}
+		if a.Users != nil || a.Devcontainer != "" || a.HealthCheck != "" {
+			t.Image = &client.TemplateImage{User: a.User, Users: a.Users, DevcontainerMetadata: a.Devcontainer, HealthCheck: healthCheckOf(a.HealthCheck)}
 		}
 	}
 	if d.State == template.Deleting {

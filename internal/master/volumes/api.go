@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"strconv"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/quota"
@@ -98,10 +96,11 @@ func (svc *Service) create(ctx context.Context, name string, size int64) (v sand
 			if err := account.Take(quota.Demand{DiskBytes: size}); err != nil {
 				return err
 			}
-			if v, err = sandboxdb.AddVolume(ctx, tx, sandbox.Volume{Tenant: tenant, Name: name, Bytes: size}); err != nil {
+			if err := Add(ctx, tx, sandbox.Volume{Tenant: tenant, Name: name, Bytes: size}); err != nil {
 				return err
 			}
-			return audit.Record(ctx, tx, audit.ActionVolumeCreate, name, "size_bytes", strconv.FormatInt(size, 10))
+			v, err = sandboxdb.GetVolume(ctx, tx, tenant, name)
+			return err
 		case err != nil:
 			return err
 		case v.State == sandbox.VolumeDeleting:

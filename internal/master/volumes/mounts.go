@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -36,6 +38,51 @@ func (ms Mounts) Check(ctx context.Context, tx *store.Tx) (Needs, error) {
 	return ms.resolve(ctx, tx, func(sandbox.Volume, bool) error { return nil })
 }
 
+// Missing returns the volumes that the create is to make, and the sum of their sizes.
+func (ms Mounts) Missing(ctx context.Context, tx *store.Tx) (missing []sandbox.Volume, bytes int64, _ error) {
+	for _, m := range ms.List {
+		if m.SizeBytes == 0 {
+			continue
+		}
+		if _, err := sandboxdb.GetVolume(ctx, tx, ms.Tenant, m.Name); errors.Is(err, fault.VolumeNotFound) {
+			missing = append(missing, sandbox.Volume{Tenant: ms.Tenant, Name: m.Name, Bytes: m.SizeBytes})
+			bytes += m.SizeBytes
+		} else if err != nil {
+			return nil, 0, err
+		}
+	}
+	return missing, bytes, nil
+}
+
+// Add stores new volumes, whose sizes the caller has taken from the quota.
+func Add(ctx context.Context, tx *store.Tx, list ...sandbox.Volume) error {
+	for _, v := range list {
+		if _, err := sandboxdb.AddVolume(ctx, tx, v); err != nil {
+			return err
+		}
+		if err := audit.Record(ctx, tx, audit.ActionVolumeCreate, v.Name, "size_bytes", strconv.FormatInt(v.Bytes, 10)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Withdraw removes the volumes that the failed create of holder has added, once they are abandoned.
+func Withdraw(ctx context.Context, tx *store.Tx, holder sandbox.ID, added []sandbox.Volume) error {
+	for _, v := range added {
+		v, err := sandboxdb.GetVolume(ctx, tx, v.Tenant, v.Name)
+		if err == nil && v.State == sandbox.VolumeUnplaced && v.Holder == holder {
+			if v, err = sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeDeleteRequested); err == nil {
+				_, err = sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeRemoved)
+			}
+		}
+		if err != nil && !errors.Is(err, fault.VolumeNotFound) {
+			return err
+		}
+	}
+	return nil
+}
+
 // Acquire is Check, and makes a new sandbox the holder of the volumes.
 func (ms Mounts) Acquire(ctx context.Context, tx *store.Tx, holder sandbox.ID, guard deletion.Guard) (Needs, error) {
 	return ms.resolve(ctx, tx, func(v sandbox.Volume, isDurable bool) error {
@@ -61,6 +108,9 @@ func (ms Mounts) resolve(ctx context.Context, tx *store.Tx, take func(v sandbox.
 		v, c, err := mountable(ctx, tx, ms.Tenant, m.Name)
 		isDurable := c.Durable() || c.Current && v.HostID == ""
 		switch {
+		case m.SizeBytes > 0 && errors.Is(err, fault.VolumeNotFound): // Only Check gets here, because a create adds it first.
+			n.NewBytes += m.SizeBytes
+			continue
 		case err != nil:
 			return n, err
 		case !v.Placed():

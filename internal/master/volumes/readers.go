@@ -2,7 +2,9 @@ package volumes
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
@@ -20,7 +22,29 @@ import (
 type Version struct {
 	Volume sandbox.Volume
 	Name   string // of the stored copy; empty: the volume's latest state must be uploaded first
+	// Merging says that a merge holds the volume. Name is then the last version that was stored, if any.
+	Merging bool
 }
+
+// LabelMerge marks the sandbox of a merge into a recording.
+const LabelMerge = "paddock.merge"
+
+// MergeLock names the lock with which the merges into a volume, and the uploads of its versions, take turns.
+func MergeLock(tenant, name string) string {
+	return fmt.Sprintf("paddock_merge_%.16x", sha256.Sum256([]byte(tenant+"/"+name)))
+}
+
+// IsMerging reports whether the sandbox of a merge holds v.
+func IsMerging(ctx context.Context, tx *store.Tx, v sandbox.Volume) (bool, error) {
+	if v.Holder == "" {
+		return false, nil
+	}
+	holder, err := sandboxdb.GetSandbox(ctx, tx, v.Holder)
+	return holder.Metadata[LabelMerge] != "", err
+}
+
+// ErrChanged is the cause of a create's failure if a writer had the volume between the upload of its version and the create.
+var ErrChanged = errors.New("its latest state is not stored")
 
 // Resolve returns the version for a read-only mount, or why a new sandbox cannot have it.
 func Resolve(ctx context.Context, tx *store.Tx, tenant string, m client.NamedVolumeMount) (Version, error) {
@@ -33,10 +57,13 @@ func Resolve(ctx context.Context, tx *store.Tx, tenant string, m client.NamedVol
 	case err != nil && !held && (m.Version == "" || !errors.Is(err, fault.VolumeLost)):
 		return Version{}, err
 	case m.Version != "":
-		return resolveNamed(ctx, tx, Version{v, m.Version}, c)
+		return resolveNamed(ctx, tx, Version{Volume: v, Name: m.Version}, c)
 	case c.Durable() || c.Current && v.HostID == "":
-		return Version{v, c.Manifest}, nil
+		return Version{Volume: v, Name: c.Manifest}, nil
 	case held:
+		if merging, err := IsMerging(ctx, tx, v); merging || err != nil {
+			return Version{Volume: v, Name: c.Manifest, Merging: true}, err
+		}
 		remedy := "delete that sandbox or pause it with --durable, so that the volume stops changing"
 		if c.Manifest != "" {
 			remedy += "; or mount the earlier version " + v.Name + "@" + c.Manifest
@@ -78,7 +105,7 @@ func (v Version) errGone() error {
 func (v Version) Pin(ctx context.Context, tx *store.Tx) error {
 	if v.Name == "" {
 		return &fault.Error{
-			Code: fault.VolumeInUse, Message: "volume " + v.Volume.Name + " was mounted for writing during the create", Remedy: "retry",
+			Code: fault.VolumeInUse, Message: "volume " + v.Volume.Name + " was mounted for writing during the create", Cause: ErrChanged, Remedy: "retry",
 		}
 	}
 	if err := durabledb.Lock(ctx, tx, v.Volume.Object()); err != nil {

@@ -55,6 +55,9 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	c.wg.Go(func() { c.cores.Run(ctx, c.log) })
 	c.wg.Go(func() { c.nets.KeepSpares(ctx, cfg.NetworkPool) })
 	start(c.egress.Run)
+	start(c.keepIncidents)
+	start(c.watchHostDisk)
+	start(func(ctx context.Context) { periodic.Run(ctx, limitsInterval, c.lookAtAllLimits) })
 	start(c.serveBackups)
 	for _, s := range c.ledger.runners() {
 		c.verifyOrigin(s)

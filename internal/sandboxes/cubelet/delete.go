@@ -12,11 +12,20 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // cleanupTimeout bounds one attempt to release a sandbox's resources.
 const cleanupTimeout = 20 * time.Second
+
+// LastIncidents returns the list of a sandbox that is about to be deleted. What the delete itself cuts off is no incident.
+func (c *Cubelet) LastIncidents(ctx context.Context, id string) *hostpb.Incidents {
+	if s, err := c.Find(id); err == nil {
+		s.lookForIncidents(ctx, lastLookTimeout)
+	}
+	return c.incidents.Read(id)
+}
 
 // Delete terminates a sandbox, waits until all its resources are removed, and reports whether it
 // existed. It aborts a create or transition in progress. The removal continues if ctx ends.
@@ -167,6 +176,9 @@ func (s *Runner) releaseRuntime(ctx context.Context) error {
 func (s *Runner) releaseNetwork(ctx context.Context) error {
 	if s.status.Released {
 		return nil
+	}
+	if _, current, _ := s.observe(); current == stopping {
+		s.env.egress.Dismiss(s.status.Network)
 	}
 	if err := s.env.egress.Detach(ctx, s.status.Network); err != nil {
 		return err

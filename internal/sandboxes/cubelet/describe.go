@@ -39,7 +39,7 @@ func (s *Runner) Describe() *hostpb.Sandbox {
 		State: protoStates[s.state], Ip: s.status.Network.IP, Reason: s.reason, StepUs: steps,
 		Resources: protoResources(s.size()), CreatedAt: timestamppb.New(s.spec.CreatedAt),
 		Generation: s.status.Generation, Warm: s.status.Box != "",
-		NetworkRevision: s.status.NetworkRevision, Driver: s.spec.Driver,
+		NetworkRevision: s.status.NetworkRevision, Driver: s.spec.Driver, IncidentRevision: s.env.incidents.Revision(s.id),
 	}
 	if s.state == paused && s.awaited != "" { // The master must not conclude that the transition has failed.
 		m.State = protoStates[s.awaited]

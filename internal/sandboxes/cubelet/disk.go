@@ -84,6 +84,9 @@ func (c *Cubelet) unstall(ctx context.Context) {
 
 func (s *Runner) measure() (files int64) {
 	size := s.footprintIfRunning()
+	if !s.can.Machine { // A machine's disk is a file, whose size on the host says little about its use.
+		s.noteDiskUse(size.files)
+	}
 	s.ledger.Lock()
 	defer s.ledger.Unlock()
 	if s.state == running {

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
@@ -16,7 +15,7 @@ import (
 func (env *environment) recordingOf(e journal.Entry) egressproxy.Recording {
 	for _, m := range e.Volumes {
 		if m.Target == "" {
-			return egressproxy.Recording{Dir: filepath.Join(env.roots.VolumePath(e.RuntimeID(), m.ID), volume.DataDir)}
+			return egressproxy.Recording{Dir: filepath.Join(env.roots.VolumePath(e.RuntimeID(), m.ID), volume.DataDir), Recorder: e.ID}
 		}
 	}
 	for _, m := range e.ReadOnlyVolumes {
@@ -36,12 +35,4 @@ func (s *Runner) shareRecording(ctx context.Context) error {
 		return fault.Wrap(fault.RuntimeFailed, err, "the recording of sandbox %s", s.id)
 	}
 	return nil
-}
-
-// noteRecovery tells a sandbox with a recording, which has gone back to an autosave, that the egress log in box may lack misses.
-func noteRecovery(e journal.Entry, box string) error {
-	if e.Downloads == nil {
-		return nil
-	}
-	return egress.NoteRecovery(box)
 }

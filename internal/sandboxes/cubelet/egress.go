@@ -43,7 +43,7 @@ func (c *Cubelet) openEgress(subnet netip.Prefix, ports []uint16, plane []netip.
 		c.companyCA = o.ExtraRoots // the operator wants both hosts and templates to trust it
 	}
 	c.hostNet = hostpolicy.Network{HostConf: c.cfg.Cubelet.ResolvConf, Upstream: netpolicy.UpstreamOf(o.Exit)}
-	c.egress, err = egress.New(c.nets, o)
+	c.egress, err = egress.New(c.nets, &c.incidents, o)
 	return err
 }
 
@@ -54,7 +54,7 @@ func (env *environment) attach(ctx context.Context, e journal.Entry) error {
 
 func (env *environment) attachWith(ctx context.Context, e journal.Entry, recording egressproxy.Recording) error {
 	return env.egress.Attach(ctx, egress.Sandbox{
-		Network: e.Network, Dir: env.journal.Path(e.BoxID()), Policy: env.egressPolicies(e)[e.Network], Secrets: e.Secrets, Recording: recording,
+		ID: e.ID, Network: e.Network, Dir: env.journal.Path(e.BoxID()), Policy: env.egressPolicies(e)[e.Network], Secrets: e.Secrets, Recording: recording,
 	})
 }
 
@@ -121,7 +121,7 @@ func (s *Runner) installCA(ctx context.Context, ca []byte, fresh bool) error {
 		box.Mounts = append(box.Mounts, m.Target)
 	}
 	box.Mounts = slices.DeleteFunc(box.Mounts, func(target string) bool { return target == "" }) // A recording has no target.
-	box.OldIndexes = s.spec.Downloads != nil
+	box.HasRecording, box.Replays = s.spec.Downloads != nil, s.env.recordingOf(s.entry()).Version != ""
 	envs, err := box.Install(ctx, ca)
 	if err == nil {
 		err = s.guest.Init(ctx, guestclient.Settings{EnvVars: envs})

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/images"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/incidents"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
@@ -34,23 +35,24 @@ type environment struct {
 	hostNet   hostpolicy.Network
 	companyCA []byte // PEM certificates for the sandboxes that may connect to anything
 
-	ledger   *ledger
-	drivers  map[string]runtime.Driver // by name
-	mounts   *mount.Table
-	roots    rootdir.Mounts
-	cgroups  *cgroup.Parent
-	cores    pinning.Balancer
-	nets     *network.Pool
-	egress   *egress.Manager
-	journal  journal.Journal
-	saved    statestore.Boxes
-	images   *images.Store
-	prepared *prepared.Cache
-	guests   guestfile.Supply
-	gpus     hostGPUs
-	volumes  volume.Store
-	metrics  metrics
-	gate     startGate
+	ledger    *ledger
+	drivers   map[string]runtime.Driver // by name
+	mounts    *mount.Table
+	roots     rootdir.Mounts
+	cgroups   *cgroup.Parent
+	cores     pinning.Balancer
+	nets      *network.Pool
+	egress    *egress.Manager
+	incidents incidents.Book
+	journal   journal.Journal
+	saved     statestore.Boxes
+	images    *images.Store
+	prepared  *prepared.Cache
+	guests    guestfile.Supply
+	gpus      hostGPUs
+	volumes   volume.Store
+	metrics   metrics
+	gate      startGate
 
 	verifying sync.Mutex // lets one background verification read at a time
 	salvaging sync.Mutex // bounds the memory for the journals of crashed sandboxes; it is taken before opMu

@@ -225,12 +225,6 @@ func (in *install) commitSandbox(ctx context.Context, e journal.Entry) error {
 	for _, step := range []func() error{
 		func() error { return os.MkdirAll(box, 0o700) },
 		func() error { return savedstate.Commit(e.Saved, in.stateDraft(), path, e.Saved) },
-		func() error {
-			if in.state.GetKind() != hostpb.StateKind_STATE_KIND_AUTOSAVE {
-				return nil
-			}
-			return noteRecovery(e, box)
-		},
 		func() error { return staged.Put(e) },
 		func() error { return c.dropSandbox(ctx, e.ID, e.Generation) },
 		in.commitVolumes,

@@ -44,6 +44,7 @@ func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMe
 }
 
 func (s *Runner) pause(ctx context.Context, generation int64, withMemory bool, reason string) error {
+	s.lookForIncidents(ctx, supervisorTimeout)
 	s.opMu.Lock()
 	var damage error
 	err := s.saveAndPause(ctx, generation, withMemory, func(cause error) { damage = cause })

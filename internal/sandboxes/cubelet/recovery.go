@@ -34,6 +34,7 @@ func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 		return err
 	}
 	for i, before := range entries {
+		c.incidents.Load(before.ID, c.journal.Path(before.BoxID()))
 		if before.Protected {
 			continue // handleExit finds newer files
 		}
@@ -43,7 +44,7 @@ func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 		}
 		err := c.saved.RecoverAutosave(ctx, &entries[i], crashCause(reason), time.Time{})
 		if err == nil && before.Saved == nil && entries[i].Saved != nil {
-			err = noteRecovery(before, c.journal.Path(before.BoxID()))
+			c.noteCrash(before.ID, reason)
 		}
 		if err != nil {
 			return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", before.ID)
@@ -158,9 +159,7 @@ func (s *Runner) adopt(ctx context.Context) bool {
 		s.env.log.ErrorContext(ctx, "a sandbox has no HTTP and HTTPS until a retry connects it to the egress proxy",
 			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
-	if e.Downloads != nil {
-		s.env.egress.NoteInterruption(e.Network)
-	}
+	s.env.egress.NoteRestart(e.Network)
 	if err := s.thaw(ctx); err != nil {
 		s.env.log.ErrorContext(ctx, "killed a sandbox that an interrupted save left frozen",
 			slog.String("sandbox_id", s.id), slog.String("error", err.Error()))

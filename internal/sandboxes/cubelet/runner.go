@@ -84,6 +84,7 @@ type guarded struct {
 	reserved   bool    // its size counts against the host's capacity
 	guestReady bool    // the boot has finished
 	trusting   bool    // trustSoon is at work
+	crashNoted bool    // its incidents have the crash of this generation
 	next       *Runner // the generation that replaced this one
 
 	releasing chan struct{} // set while releasePaused works, then closed

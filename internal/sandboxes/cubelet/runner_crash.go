@@ -93,6 +93,7 @@ func (s *Runner) beginCrash(cause string) (began bool) {
 	s.update(func() {
 		began = s.state == running
 		if began {
+			s.noteCrashLocked(cause)
 			s.stepLocked(onPause)
 			s.reason = cause
 		}
@@ -122,9 +123,6 @@ func (s *Runner) keepFiles(ctx context.Context, cause string) (e journal.Entry, 
 	}
 	if err == nil {
 		err = s.env.saved.RecoverAutosave(ctx, &e, cause, at)
-	}
-	if err == nil && e.Saved != nil {
-		err = noteRecovery(e, s.boxDir())
 	}
 	return e, err
 }

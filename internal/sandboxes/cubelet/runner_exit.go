@@ -69,6 +69,7 @@ func (s *Runner) markExited(reason string) bool {
 	if s.state != running {
 		return false
 	}
+	s.noteCrashLocked(reason)
 	s.cancelAlive()
 	s.stepLocked(onExit)
 	s.reason = reason

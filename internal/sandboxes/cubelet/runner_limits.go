@@ -101,7 +101,9 @@ func (s *Runner) WatchLimits(ctx context.Context) func() string {
 	if s.can.Machine {
 		before, known := s.usageInside(ctx, enforcerTimeout)
 		return func() string {
-			switch now, _ := s.usageInside(ctx, enforcerTimeout); { // 0 if unknown
+			now, _ := s.usageInside(ctx, enforcerTimeout) // 0 if unknown
+			s.noteUsageInside(now)
+			switch {
 			case known && now.OOMKills > before.OOMKills:
 				return oomReason
 			case known && now.PIDRefusals > before.PIDRefusals:
@@ -112,10 +114,12 @@ func (s *Runner) WatchLimits(ctx context.Context) func() string {
 	}
 	start, before := time.Now().UnixNano(), s.group.OOMKills()
 	return func() string {
-		switch events := s.limitEvents(ctx, enforcerTimeout); {
+		events, kills := s.limitEvents(ctx, enforcerTimeout), s.group.OOMKills()
+		s.noteLimitEvents(events, kills)
+		switch {
 		case events.LastOOM > start:
 			return oomReason + filesHint(events, s.size().MemBytes)
-		case s.group.OOMKills() > before:
+		case kills > before:
 			return oomReason
 		case events.LastForkRefusal > start:
 			return forkReason

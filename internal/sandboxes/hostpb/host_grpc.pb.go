@@ -36,6 +36,7 @@ const (
 	HostService_UpdateSandbox_FullMethodName   = "/paddock.host.v1.HostService/UpdateSandbox"
 	HostService_ResizeSandbox_FullMethodName   = "/paddock.host.v1.HostService/ResizeSandbox"
 	HostService_GetEgressLog_FullMethodName    = "/paddock.host.v1.HostService/GetEgressLog"
+	HostService_GetIncidents_FullMethodName    = "/paddock.host.v1.HostService/GetIncidents"
 	HostService_CreateSnapshot_FullMethodName  = "/paddock.host.v1.HostService/CreateSnapshot"
 	HostService_DeleteSnapshot_FullMethodName  = "/paddock.host.v1.HostService/DeleteSnapshot"
 	HostService_ListSnapshots_FullMethodName   = "/paddock.host.v1.HostService/ListSnapshots"
@@ -124,6 +125,9 @@ type HostServiceClient interface {
 	ResizeSandbox(ctx context.Context, in *ResizeSandboxRequest, opts ...grpc.CallOption) (*ResizeSandboxResponse, error)
 	// GetEgressLog returns the record of a sandbox's outbound traffic.
 	GetEgressLog(ctx context.Context, in *GetEgressLogRequest, opts ...grpc.CallOption) (*GetEgressLogResponse, error)
+	// GetIncidents looks for new incidents of a sandbox, and returns all that the host has noticed.
+	// The host still knows them for a while after the sandbox's delete.
+	GetIncidents(ctx context.Context, in *GetIncidentsRequest, opts ...grpc.CallOption) (*GetIncidentsResponse, error)
 	// CreateSnapshot saves a copy of a running or paused sandbox's state; a running
 	// sandbox continues to run. It is idempotent by snapshot_id.
 	CreateSnapshot(ctx context.Context, in *CreateSnapshotRequest, opts ...grpc.CallOption) (*CreateSnapshotResponse, error)
@@ -385,6 +389,16 @@ func (c *hostServiceClient) GetEgressLog(ctx context.Context, in *GetEgressLogRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetEgressLogResponse)
 	err := c.cc.Invoke(ctx, HostService_GetEgressLog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) GetIncidents(ctx context.Context, in *GetIncidentsRequest, opts ...grpc.CallOption) (*GetIncidentsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetIncidentsResponse)
+	err := c.cc.Invoke(ctx, HostService_GetIncidents_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -813,6 +827,9 @@ type HostServiceServer interface {
 	ResizeSandbox(context.Context, *ResizeSandboxRequest) (*ResizeSandboxResponse, error)
 	// GetEgressLog returns the record of a sandbox's outbound traffic.
 	GetEgressLog(context.Context, *GetEgressLogRequest) (*GetEgressLogResponse, error)
+	// GetIncidents looks for new incidents of a sandbox, and returns all that the host has noticed.
+	// The host still knows them for a while after the sandbox's delete.
+	GetIncidents(context.Context, *GetIncidentsRequest) (*GetIncidentsResponse, error)
 	// CreateSnapshot saves a copy of a running or paused sandbox's state; a running
 	// sandbox continues to run. It is idempotent by snapshot_id.
 	CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreateSnapshotResponse, error)
@@ -965,6 +982,9 @@ func (UnimplementedHostServiceServer) ResizeSandbox(context.Context, *ResizeSand
 }
 func (UnimplementedHostServiceServer) GetEgressLog(context.Context, *GetEgressLogRequest) (*GetEgressLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetEgressLog not implemented")
+}
+func (UnimplementedHostServiceServer) GetIncidents(context.Context, *GetIncidentsRequest) (*GetIncidentsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetIncidents not implemented")
 }
 func (UnimplementedHostServiceServer) CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreateSnapshotResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateSnapshot not implemented")
@@ -1336,6 +1356,24 @@ func _HostService_GetEgressLog_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(HostServiceServer).GetEgressLog(ctx, req.(*GetEgressLogRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_GetIncidents_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetIncidentsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).GetIncidents(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_GetIncidents_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).GetIncidents(ctx, req.(*GetIncidentsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1830,6 +1868,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetEgressLog",
 			Handler:    _HostService_GetEgressLog_Handler,
+		},
+		{
+			MethodName: "GetIncidents",
+			Handler:    _HostService_GetIncidents_Handler,
 		},
 		{
 			MethodName: "CreateSnapshot",

@@ -23,12 +23,12 @@ const IndexSuffix = ".jsonl"
 
 // The limits of a recording.
 const (
-	MaxEntries    = 100_000  // in one index
-	MaxIndexBytes = 64 << 20 // of one index
-	MaxLineBytes  = 32 << 10 // of one entry, with its line break
+	MaxEntries    = 100_000   // in one index
+	MaxIndexBytes = 64 << 20  // of one index
+	MaxLineBytes  = 128 << 10 // of one entry, with its line break
 	MaxBodyBytes  = 16 << 30
 	maxURLBytes   = 8 << 10
-	maxFieldBytes = 1 << 10 // of a method or an Accept header
+	maxFieldBytes = 1 << 10 // of each other field of a key
 )
 
 // ErrDamaged is the cause of every error that reports invalid content.
@@ -39,41 +39,31 @@ type Key struct {
 	Method string `json:"method"`
 	URL    string `json:"url"`
 	Accept string `json:"accept,omitempty"` // registries serve several formats at one URL
+	// Part has the headers that ask for a range or set a condition.
+	Part string `json:"part,omitempty"`
+	// Protocol is the header Git-Protocol, and Fetch is the digest of what a Git client has asked for.
+	Protocol string `json:"protocol,omitempty"`
+	Fetch    string `json:"fetch,omitempty"`
 }
 
-// Entry is the response to a GET request. For any other method it has only a Key, and says that the
-// recorded run made this request and had to do without a response.
+// Entry is one answer to a request. The answers that one recorder got for one key replay in their order. An entry
+// without a status says that the recorded run made a request that was refused, and had to do without an answer.
 type Entry struct {
 	Key
-	Status int               `json:"status,omitempty"`
+	Status int `json:"status,omitempty"`
+	// Header has the values of a repeated header on separate lines.
 	Header map[string]string `json:"header,omitempty"`
 	SHA256 string            `json:"sha256,omitempty"` // of the body, in hexadecimal
 	Size   int64             `json:"size,omitempty"`
+	// Recorder identifies the sandbox that got the answer. Its answers replace those of an earlier recorder.
+	// It is empty in recordings of 0.6.0, which have only a few of each answer's headers.
+	Recorder string `json:"recorder,omitempty"`
 }
 
-// storedHeaders describe a body or lead to another. All others are dropped, among them cookies.
-var storedHeaders = []string{
-	"Content-Type", "Content-Encoding", "Content-Disposition", "Etag", "Last-Modified", "Location", "Link", "Www-Authenticate",
-	"X-Checksum-Md5", "X-Checksum-Sha1", "X-Checksum-Sha256", "X-Checksum-Sha512", // Maven
-	"X-Repo-Commit", "X-Linked-Etag", "X-Linked-Size", // Hugging Face
-}
-
-// storedStatuses are the answers that a server would repeat. Package indexes also use 401 and 403 for an unknown name.
-var storedStatuses = []int{
-	http.StatusOK, http.StatusNoContent, http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect,
-	http.StatusPermanentRedirect, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusGone,
-}
-
-// NewEntry returns the entry for a response, without its body. It returns false if the response must not be stored.
-func NewEntry(key Key, status int, header http.Header) (Entry, bool) {
-	e := Entry{Key: key, Status: status, Header: map[string]string{}}
-	for _, name := range storedHeaders {
-		if values := header.Values(name); len(values) > 0 {
-			e.Header[name] = strings.Join(slices.Compact(slices.Clone(values)), ", ")
-		}
-	}
-	rateLimited := status == http.StatusForbidden && (header.Get("Retry-After") != "" || header.Get("X-Ratelimit-Remaining") == "0")
-	return e, slices.Contains(storedStatuses, status) && !rateLimited
+// Transient reports whether the answer is an error that the server would not have repeated for long.
+func (e Entry) Transient() bool {
+	rateLimited := e.Status == http.StatusForbidden && (e.Header["Retry-After"] != "" || e.Header["X-Ratelimit-Remaining"] == "0")
+	return rateLimited || e.Status == http.StatusRequestTimeout || e.Status == http.StatusTooManyRequests || e.Status >= http.StatusInternalServerError
 }
 
 // Escape percent-encodes the bytes that a Key must not have.
@@ -93,22 +83,23 @@ func unprintable(r rune) bool { return r < ' ' || r > '~' }
 
 // Valid reports whether an index can have this key.
 func (k Key) Valid() bool {
-	return len(k.URL) <= maxURLBytes && len(k.Method) <= maxFieldBytes && len(k.Accept) <= maxFieldBytes &&
-		httpguts.ValidHeaderFieldName(k.Method) && !strings.ContainsFunc(k.URL+k.Accept, unprintable) &&
+	fields := []string{k.Method, k.Accept, k.Part, k.Protocol, k.Fetch}
+	return len(k.URL) <= maxURLBytes && !slices.ContainsFunc(fields, func(f string) bool { return len(f) > maxFieldBytes }) &&
+		httpguts.ValidHeaderFieldName(k.Method) && !strings.ContainsFunc(k.URL+strings.Join(fields, ""), unprintable) &&
 		(strings.HasPrefix(k.URL, "http://") || strings.HasPrefix(k.URL, "https://"))
 }
 
 func (e Entry) valid() bool {
-	if e.Method != http.MethodGet {
+	if e.Method != http.MethodGet && e.Method != http.MethodHead && e.Fetch == "" {
 		return e.Valid() && e.Status == 0 && len(e.Header) == 0 && e.SHA256 == "" && e.Size == 0
 	}
 	for name, value := range e.Header {
-		if !slices.Contains(storedHeaders, name) || !httpguts.ValidHeaderFieldValue(value) {
+		if !keepsHeader(name) || !httpguts.ValidHeaderFieldValue(strings.ReplaceAll(value, "\n", "")) {
 			return false
 		}
 	}
 	isDigest := len(e.SHA256) == 64 && strings.Trim(e.SHA256, "0123456789abcdef") == "" // It becomes a file name.
-	return e.Valid() && isDigest && slices.Contains(storedStatuses, e.Status) && e.Size >= 0 && e.Size <= MaxBodyBytes
+	return e.Valid() && isDigest && e.Status >= http.StatusOK && e.Status <= 999 && e.Size >= 0 && e.Size <= MaxBodyBytes
 }
 
 // Line returns the entry as a line of an index, or false if no index can have it.

@@ -3,9 +3,12 @@ package recording
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"maps"
 	"net/http"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -34,7 +37,7 @@ func TestScanRefusesInvalidIndexes(t *testing.T) {
 		"a cookie":                 strings.Replace(good, "Etag", "Set-Cookie", 1),
 		"a line break in a header": strings.Replace(good, `"1"`, `"1\r\nSet-Cookie: a"`, 1),
 		"an escape in the URL":     strings.Replace(good, "/x", `/\u001b`, 1),
-		"a server's error":         strings.Replace(good, "200", "503", 1),
+		"an interim status":        strings.Replace(good, "200", "101", 1),
 		"a negative size":          strings.Replace(good, ":3}", ":-3}", 1),
 		"a huge size":              strings.Replace(good, ":3}", ":99999999999}", 1),
 		"a response to a POST":     strings.Replace(good, "GET", "POST", 1),
@@ -48,15 +51,34 @@ func TestScanRefusesInvalidIndexes(t *testing.T) {
 	}
 }
 
-func TestNewEntryKeepsOnlyRepeatableResponses(t *testing.T) {
-	for status, want := range map[int]bool{200: true, 302: true, 403: true, 404: true, 206: false, 304: false, 407: false, 429: false, 500: false} {
-		e, ok := NewEntry(Key{}, status, http.Header{"Set-Cookie": {"a=b"}, "Etag": {"1"}})
-		if ok != want || !reflect.DeepEqual(e.Header, map[string]string{"Etag": "1"}) {
-			t.Errorf("status %d: got %v, %t", status, e.Header, ok)
-		}
+func TestNewEntryDropsCredentialsAndWhatBelongsToTheConnection(t *testing.T) {
+	header := http.Header{"Connection": {"close, X-Hop"}}
+	kept := []string{"X-Error-Code", "Www-Authenticate", "X-Next-Page-Token", "Access-Control-Allow-Credentials", "Surrogate-Key", "X-Author"}
+	dropped := []string{"Set-Cookie", "X-Xet-Access-Token", "X-Api-Key", "X-Auth", "Authentication-Info", "Mcp-Session-Id", "Proxy-Status", "Alt-Svc", "X-Hop"}
+	for _, name := range slices.Concat(kept, dropped) {
+		header.Set(name, "1")
 	}
-	if _, ok := NewEntry(Key{}, 403, http.Header{"X-Ratelimit-Remaining": {"0"}}); ok {
-		t.Error("a rate limit was stored")
+	if got := slices.Sorted(maps.Keys(NewEntry(Key{}, 200, header).Header)); !slices.Equal(got, slices.Sorted(slices.Values(kept))) {
+		t.Errorf("kept %q", got)
+	}
+}
+
+func TestAFetchIsKnownByWhatItAsksFor(t *testing.T) {
+	request := func(lines ...string) string {
+		var body []byte
+		for _, line := range lines {
+			body = fmt.Appendf(body, "%04x%s\n", len(line)+5, line)
+		}
+		return FetchDigest(append(body, "0000"...))
+	}
+	first := request("command=fetch", "agent=git/2.39.5", "want 1111")
+	if first == "" || first != request("command=fetch", "agent=git/2.51.0-Linux", "session-id=7", "want 1111") || first == request("command=fetch", "want 2222") {
+		t.Error("the digest depends on the client, or not on the commit")
+	}
+	for _, body := range []string{"0", "zzzz", "ffffshort"} {
+		if FetchDigest([]byte(body)) != "" {
+			t.Errorf("%q passed for a fetch", body)
+		}
 	}
 }
 
@@ -72,7 +94,7 @@ func FuzzScan(f *testing.F) {
 				t.Errorf("the body's name is %q", e.SHA256)
 			}
 			for name, value := range e.Header {
-				if strings.ContainsAny(name+value, "\r\n\x00") || strings.EqualFold(name, "Set-Cookie") {
+				if strings.ContainsAny(name+value, "\r\x00") || strings.EqualFold(name, "Set-Cookie") {
 					t.Errorf("the header has %q: %q", name, value)
 				}
 			}

@@ -3,8 +3,7 @@ package recording
 import (
 	"crypto/sha256"
 	"encoding/base64"
-	"regexp"
-	"slices"
+	neturl "net/url"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
@@ -19,7 +18,10 @@ const digestPrefix = "paddock-"
 var (
 	digestForm = lazyregexp.New(`^` + digestPrefix + `[A-Za-z0-9_-]{22}$`)
 	// queryInList finds the queries of a header whose URLs stand in angle brackets or quotes.
-	queryInList = regexp.MustCompile(`\?[^>"]*`)
+	queryInList = lazyregexp.New(`\?[^>"\n]*`)
+	// urlInText finds the URLs with a query in any other header, where a question mark can also be a word's end or a flag.
+	urlInText = lazyregexp.New(`/[^\s<>"?]*\?[^\s<>"]*`)
+	tokenRun  = lazyregexp.New(`[A-Za-z0-9]{6,}`)
 )
 
 // Digests maps the digests of parameters to the parameters.
@@ -53,10 +55,16 @@ func (d Digests) Reveal(url string) string {
 	})
 }
 
-// HasDigests reports whether a URL has a parameter that Conceal has replaced.
-func HasDigests(url string) bool {
-	_, query, _ := strings.Cut(url, "?")
-	return slices.ContainsFunc(strings.Split(query, "&"), digestForm.MatchString)
+// Tokens returns what may be a token in the queries of the URLs. Servers escape a URL in many ways when they repeat it,
+// so these are its long runs of letters and digits.
+func Tokens(urls ...string) (tokens []string) {
+	for _, text := range urls {
+		if at := strings.IndexAny(text, "?#"); at >= 0 {
+			decoded, _ := neturl.QueryUnescape(text[at:]) // The query is also taken as it is.
+			tokens = append(tokens, tokenRun().FindAllString(text[at:]+" "+decoded, -1)...)
+		}
+	}
+	return tokens
 }
 
 func replaceParameters(url string, replace func(string) string) string {
@@ -83,10 +91,12 @@ func (e Entry) WithURLs(replace func(url string) string) Entry {
 	header := make(map[string]string, len(e.Header))
 	for name, value := range e.Header {
 		switch name {
-		case "Location":
+		case "Location", "Content-Location":
 			value = replace(value)
 		case "Link", "Www-Authenticate":
-			value = queryInList.ReplaceAllStringFunc(value, replace)
+			value = queryInList().ReplaceAllStringFunc(value, replace)
+		default:
+			value = urlInText().ReplaceAllStringFunc(value, replace)
 		}
 		header[name] = value
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// PruneSandboxes deletes up to limit sandboxes that terminated before the given time, with their decisions
-// and request links.
+// PruneSandboxes deletes up to limit sandboxes that terminated before the given time, with their decisions,
+// incidents and request links.
 func PruneSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit int) (int, error) {
 	old, err := store.Collect(ctx, tx, store.ScanValue[sandbox.ID],
 		`SELECT id FROM sandbox`+tx.ByIndex("sandbox_changed")+` WHERE state = ? AND changed_us < ? ORDER BY changed_us LIMIT ?`,
@@ -44,7 +44,7 @@ func PruneSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit i
 			return 0, err
 		}
 	}
-	for _, t := range [][2]string{{"sandbox", "id"}, {"sandbox_request", "sandbox_id"}, {"decision", "sandbox_id"}} {
+	for _, t := range [][2]string{{"sandbox", "id"}, {"sandbox_request", "sandbox_id"}, {"decision", "sandbox_id"}, {"sandbox_incidents", "sandbox_id"}} {
 		if err := tx.DeleteKeys(ctx, t[0], t[1], ids); err != nil {
 			return 0, err
 		}

@@ -95,6 +95,7 @@ type ImageConfig struct {
 	// These only describe the image to clients.
 	Devcontainer string            `json:"devcontainer,omitempty"` // the label devcontainer.metadata
 	Users        map[string]uint32 `json:"users,omitempty"`        // uids by name, if a build made the image
+	HealthCheck  string            `json:"health_check,omitempty"` // Docker's Healthcheck object in JSON, if the image has a check
 }
 
 // Placement records that a host has a copy of an artifact.

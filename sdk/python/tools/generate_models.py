@@ -9,14 +9,26 @@ from typing import Any
 import yaml
 
 ROOTS = {
-    "master": ["Sandbox", "Snapshot", "NamedVolume", "DirectoryEntry", "CommandInfo", "Template", "Job", "Event", "WaitingCreates"],
+    "master": [
+        "Sandbox",
+        "Snapshot",
+        "NamedVolume",
+        "DirectoryEntry",
+        "CommandInfo",
+        "Template",
+        "Job",
+        "Event",
+        "WaitingCreates",
+        "IncidentsResponse",
+    ],
     "workspace": ["Run", "Entry", "Diff"],
 }
-RENAMED = {"Sandbox": "SandboxInfo", "Run": "RunInfo", "Usage": "RunUsage"}
+RENAMED = {"Sandbox": "SandboxInfo", "Run": "RunInfo", "Usage": "RunUsage", "IncidentsResponse": "Incidents"}
 # Callers build these. An omitted field is None, because it may differ from false or empty.
 INPUTS = {"NetworkConfig", "InjectRule", "NamedVolumeMount", "Downloads", "RunSetup", "RunPublish"}
 # These may hold credentials, so repr omits them.
 SECRET = re.compile(r".*_access_token|value|headers|env")
+ENVELOPE = {"requestID", "ret", "error", "warnings"}  # The transport reads these fields of every response.
 SCALARS = {"string": ("str", '""'), "integer": ("int", "0"), "number": ("float", "0.0"), "boolean": ("bool", "False")}
 
 HEADER = '''"""The API's objects. Generated from the OpenAPI documents by `make generate`; do not edit."""
@@ -51,6 +63,8 @@ def annotation(schema: dict[str, Any], pending: list[str]) -> tuple[str, str]:
 def model(name: str, schema: dict[str, Any], pending: list[str]) -> str:
     lines = ["@dataclass(frozen=True, kw_only=True)", f"class {RENAMED.get(name, name)}:", *docstring(schema)]
     for key, value in schema["properties"].items():
+        if name.endswith("Response") and key in ENVELOPE:
+            continue
         attribute = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", key).lower()
         attribute += "_" * keyword.iskeyword(attribute)
         kind, default = annotation(value, pending)

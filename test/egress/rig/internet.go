@@ -21,6 +21,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,6 +54,8 @@ type Internet struct {
 	Env []string
 	// ResolvConf is the path of a resolv.conf that names the name server.
 	ResolvConf string
+	// NamesDown makes the name server ignore all queries while it is set.
+	NamesDown atomic.Bool
 
 	domains []string
 	tb      testing.TB
@@ -149,6 +152,9 @@ func (in *Internet) serveNames() (path string) {
 	in.check(err)
 	in.tb.Cleanup(func() { _ = conn.Close() })
 	answer := dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+		if in.NamesDown.Load() {
+			return
+		}
 		reply := new(dns.Msg).SetReply(query)
 		reply.RecursionAvailable = true
 		q := query.Question[0]

@@ -33,7 +33,12 @@ func Login() string { return base64.StdEncoding.EncodeToString([]byte("tester:" 
 // Start runs a cluster with the starter docker, and a registry with an image of each tar file. It returns the
 // variables with which the Python SDK finds the cluster and the registry's login.
 func Start(tb testing.TB, images map[string]string, settings ...string) (c *cluster.Cluster, env []string) {
-	c = cluster.Start(tb, cluster.Options{Defaults: true, Env: append([]string{
+	return StartIn(tb, "", images, settings...)
+}
+
+// StartIn is Start with the cluster's directory, unless that is empty.
+func StartIn(tb testing.TB, clusterDir string, images map[string]string, settings ...string) (c *cluster.Cluster, env []string) {
+	c = cluster.Start(tb, cluster.Options{Defaults: true, Dir: clusterDir, Env: append([]string{
 		"DEBIAN_MIRROR=" + service.DebianMirror(tb), "DEBIAN_SECURITY_MIRROR=none", "PADDOCK_INSECURE_REGISTRIES=" + Registry,
 		"PADDOCK_RUNSC_CAPABILITIES_ALLOWED=CAP_NET_ADMIN,CAP_NET_RAW,CAP_SYS_ADMIN",
 	}, settings...)})

@@ -2,6 +2,7 @@ package sandboxcmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -16,6 +17,39 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
+
+// details is the result of `sandbox info`.
+type details struct {
+	*client.Sandbox
+	Incidents           []client.Incident `json:"incidents"`
+	IncidentsIncomplete string            `json:"incidents_incomplete,omitempty"`
+}
+
+func inspect(ctx context.Context, api *client.Client, id string) (d details, err error) {
+	if d.Sandbox, err = api.GetSandbox(ctx, id); err != nil {
+		return d, err
+	}
+	incidents, err := api.SandboxIncidents(ctx, id, false)
+	if err != nil { // The rest is still worth showing.
+		incidents = &client.Incidents{List: []client.Incident{}, Incomplete: "the list could not be read: " + err.Error()}
+	}
+	d.Incidents, d.IncidentsIncomplete = incidents.List, incidents.Incomplete
+	return d, nil
+}
+
+func (d details) print(w io.Writer) {
+	printSandbox(w, *d.Sandbox)
+	for _, i := range d.Incidents {
+		when := i.FirstAt
+		if i.Count > 1 {
+			when = fmt.Sprintf("%d times from %s to %s", i.Count, i.FirstAt, i.LastAt)
+		}
+		cli.Field(w, "incident", cli.OneLine(i.String())+" ("+when+")")
+	}
+	if d.IncidentsIncomplete != "" {
+		cli.Field(w, "incidents", "some may be missing, because "+cli.OneLine(d.IncidentsIncomplete))
+	}
+}
 
 func printSandbox(w io.Writer, s client.Sandbox) {
 	cli.Printf(w, "sandbox_id:\t%s\nstatus:\t%s\ntemplate_id:\t%s\nhost:\t%s\nip:\t%s\ncpu:\t%dm\nmemory:\t%d MiB\ndisk:\t%d MiB\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.MilliCPU, s.MemBytes>>20, s.DiskBytes>>20)
@@ -43,6 +77,9 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 	}
 	if s.IdlePauseMS > 0 {
 		cli.Printf(w, "idle_pause:\t%s\n", time.Duration(s.IdlePauseMS)*time.Millisecond)
+	}
+	if s.Throwaway {
+		cli.Field(w, "throwaway", "a crash ends it, and loses its files")
 	}
 	if s.Idle {
 		cli.Field(w, "idle", "its next use wakes it")

@@ -19,11 +19,11 @@ func Command(a *cli.App) *cobra.Command {
 		Long: "Create, use and manage sandboxes. SANDBOX is a sandbox's name, its ID, or at least the last 8 digits of its ID.",
 	}
 	info := &cobra.Command{
-		Use: "info SANDBOX", Short: "Show a sandbox's details", Args: cli.Args(1, 1),
+		Use: "info SANDBOX", Short: "Show a sandbox's details and incidents", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox info $id",
 		RunE: a.RunWithSandbox(func(c *cobra.Command, api *client.Client, args []string) error {
-			s, err := api.GetSandbox(c.Context(), args[0])
-			return a.ShowResult(s, err, func(w io.Writer) { printSandbox(w, *s) })
+			d, err := inspect(c.Context(), api, args[0])
+			return a.ShowResult(d, err, d.print)
 		}),
 	}
 	c.AddCommand(createCommand(a), listCommand(a), queueCommand(a), info, execCommand(a), copyCommand(a), portForwardCommand(a), deleteCommand(a))

@@ -16,7 +16,7 @@ import (
 // VolumeCommand returns `paddock volume`.
 func VolumeCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "volume", Short: "Manage disks that outlive sandboxes"}
-	c.AddCommand(volumeCreateCommand(a), volumeListCommand(a), volumeInfoCommand(a), volumeDownloadsCommand(a), volumePersistCommand(a), volumeRestoreCommand(a), volumeDeleteCommand(a))
+	c.AddCommand(volumeCreateCommand(a), volumeListCommand(a), volumeInfoCommand(a), volumeDownloadsCommand(a), volumeMergeCommand(a), volumePersistCommand(a), volumeRestoreCommand(a), volumeDeleteCommand(a))
 	return c
 }
 

@@ -36,13 +36,13 @@ A request with the status "refused" was not a download, and the recorded run did
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			list, err := readRecording(c.Context(), api, template, args[0], args[1:])
 			return a.ShowResult(list, err, func(w io.Writer) {
-				cli.Printf(w, "TASK\tSTATUS\tBYTES\tMETHOD\tURL\n")
+				cli.Printf(w, "TASK\tSTATUS\tBYTES\tMETHOD\tURL\tPART\n")
 				for _, d := range list {
 					status := "refused"
 					if d.Status != 0 {
 						status = strconv.Itoa(d.Status)
 					}
-					cli.Printf(w, "%s\t%s\t%d\t%s\t%s\n", d.Task, status, d.Size, d.Method, d.URL)
+					cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", d.Task, status, d.Size, d.Method, d.URL, d.Part)
 				}
 			})
 		}),

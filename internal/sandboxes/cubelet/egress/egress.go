@@ -14,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/incidents"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
@@ -22,6 +23,7 @@ const saveInterval = 2 * time.Second
 
 // Sandbox describes a sandbox that has a network.
 type Sandbox struct {
+	ID      string
 	Network network.Network
 	Dir     string // holds its log
 	Policy  network.Policy
@@ -33,6 +35,7 @@ type Sandbox struct {
 // attachment is the state of one network between Attach and Detach.
 type attachment struct {
 	network network.Network
+	id      atomic.Pointer[string] // of the sandbox that gets its incidents; nil after Dismiss
 	secrets atomic.Pointer[Secrets]
 	log     sandboxLog
 	policy  atomic.Pointer[network.Policy]
@@ -50,14 +53,16 @@ type Manager struct {
 	proxy *egressproxy.Supervisor
 	log   *slog.Logger
 
+	incidents *incidents.Book
+
 	mu       sync.Mutex
 	attached map[string]*attachment // by the sandbox's address
 }
 
 // New returns the manager of a pool that is not open yet. It starts no process.
-func New(nets *network.Pool, o egressproxy.Options) (_ *Manager, err error) {
-	m := &Manager{nets: nets, log: o.Log, attached: map[string]*attachment{}}
-	nets.Observe, o.Record = m.observe, m.record
+func New(nets *network.Pool, book *incidents.Book, o egressproxy.Options) (_ *Manager, err error) {
+	m := &Manager{nets: nets, log: o.Log, incidents: book, attached: map[string]*attachment{}}
+	nets.Observe, o.Record, o.Advance = m.observe, m.record, m.advance
 	m.proxy, err = egressproxy.New(o)
 	return m, err
 }
@@ -83,6 +88,7 @@ func (m *Manager) Attach(ctx context.Context, s Sandbox) error {
 		a = &attachment{network: s.Network, log: sandboxLog{dir: s.Dir}}
 		m.attached[s.Network.IP] = a
 	}
+	a.id.Store(&s.ID)
 	a.secrets.Store(s.Secrets) // a warm sandbox gets those of its claim
 	a.recording.Store(&s.Recording)
 	a.policy.Store(&s.Policy)
@@ -120,10 +126,13 @@ func (m *Manager) sync(ctx context.Context, a *attachment) (err error) {
 			return err
 		}
 	}
-	secrets := a.secrets.Load().Current()
+	secrets, recording := a.secrets.Load().Current(), *a.recording.Load()
+	if recording.Version != "" {
+		recording.Positions = a.log.replayPositions()
+	}
 	return m.proxy.Set(ctx, a.network.IP, egressproxy.Sandbox{
 		Listener: a.listener, Policy: policy, NameServers: m.nets.NameServers(policy),
-		Secrets: secrets.GetValues(), CACert: secrets.GetCaCert(), CAKey: secrets.GetCaKey(), Recording: *a.recording.Load(),
+		Secrets: secrets.GetValues(), CACert: secrets.GetCaCert(), CAKey: secrets.GetCaKey(), Recording: recording,
 	})
 }
 
@@ -143,6 +152,16 @@ func (m *Manager) Detach(ctx context.Context, n network.Network) error {
 	defer m.mu.Unlock()
 	delete(m.attached, n.IP)
 	return nil
+}
+
+// Flush returns when the traffic of the sandbox id so far has caused its incidents. n is its current or last network.
+func (m *Manager) Flush(ctx context.Context, n network.Network, id string) {
+	a := m.find(n.IP)
+	if a == nil || a.owner() != id || !network.Proxied(*a.policy.Load()) { // Its resolver reports at once.
+		return
+	}
+	m.nets.FlushEvents()
+	m.warn(ctx, m.proxy.Flush(ctx))
 }
 
 // Log saves and returns the log in dir. n is the sandbox's current or last network.

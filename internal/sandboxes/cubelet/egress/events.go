@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 const (
@@ -20,9 +21,17 @@ const (
 
 // observe records an event of the firewall or of a resolver.
 func (m *Manager) observe(e network.Event) {
-	if a := m.find(e.Sandbox.String()); a != nil {
-		a.log.add(time.Now(), entry{outcome: explain(e, *a.policy.Load()), Connections: 1})
+	a := m.find(e.Sandbox.String())
+	if a == nil {
+		return
 	}
+	o, now := explain(e, *a.policy.Load()), time.Now()
+	a.log.add(now, entry{outcome: o, Connections: 1})
+	var cause sandbox.IncidentKind
+	if e.Unanswered {
+		cause = sandbox.IncidentResolver
+	}
+	m.noteIncident(a, o, sandbox.Incident{Kind: cause, Count: 1, FirstAt: now, LastAt: now})
 }
 
 // explain finds out why traffic was blocked, which the rules do not say.
@@ -30,6 +39,8 @@ func explain(e network.Event, policy network.Policy) outcome {
 	ip, query := e.To.Addr(), !e.To.IsValid()
 	o := outcome{Name: cmp.Or(string(e.Name), ip.String()), Port: e.To.Port(), Protocol: e.Protocol, Verdict: blocked, Reason: egressproxy.ReasonPolicy}
 	switch {
+	case e.Unanswered:
+		o.Verdict, o.Reason = string(egressproxy.Failed), egressproxy.ReasonNoNameServer
 	case policy.Downloads != nil && e.Blocked && e.Protocol == "tcp" && o.Port != 53 && frozenOut(e, policy):
 		o.Reason, o.Download = egressproxy.ReasonFrozen, client.DownloadMissed
 	case policy.Upstream.ResolvesNames && netpolicy.Placeholders.Contains(ip) && (e.Protocol != "udp" || o.Port != 80 && o.Port != 443):
@@ -72,24 +83,11 @@ func frozenOut(e network.Event, policy network.Policy) bool {
 	return (policy.AllowsByDefault() || listed && policy.Freezes(e.Name)) && netpolicy.Placeholders.Contains(ip) || policy.Reaches(ip) && !policy.ListsAddress(ip)
 }
 
-// NoteInterruption logs that a sandbox with a recording has run while the proxy or its log did not.
-func (m *Manager) NoteInterruption(n network.Network) {
-	if a := m.find(n.IP); a != nil {
-		a.log.add(time.Now(), interruption())
+// advance stores how far the replay of the sandbox with the address ip has come, for its next generation.
+func (m *Manager) advance(ip string, positions map[string]int) {
+	if a := m.find(ip); a != nil {
+		a.log.advance(positions)
 	}
-}
-
-// NoteRecovery logs that a sandbox with a recording has gone back to an autosave, so that its log in dir may lack
-// misses. The sandbox must not be attached.
-func NoteRecovery(dir string) error {
-	log := sandboxLog{dir: dir}
-	log.add(time.Now(), interruption())
-	return log.save(true)
-}
-
-func interruption() entry {
-	e := egressproxy.Interruption()
-	return entry{outcome: outcome{Protocol: "tcp", Verdict: string(e.Verdict), Reason: e.Reason, Download: e.DownloadProblem()}, Connections: 1}
 }
 
 // record adds what the proxy reports about the sandbox with the address ip.
@@ -104,14 +102,15 @@ func (m *Manager) record(ip string, entries []egressproxy.Entry) {
 		if e.Reason == egressproxy.ReasonPolicy {
 			o.AllowOut = o.Name
 		}
-		// The policy may have changed since, so an entry with a URL and an interruption always count.
-		if e.URL != "" || e.Port == 0 || policy.Downloads != nil && e.Name == "" || policy.Freezes(netpolicy.Domain(e.Name)) {
+		// The policy may have changed since, so an entry with a URL and an interrupted download always count.
+		if e.URL != "" || e.Incident == sandbox.IncidentDownloadFailed || policy.Downloads != nil && e.Name == "" || policy.Freezes(netpolicy.Domain(e.Name)) {
 			o.Download, o.URL = e.DownloadProblem(), e.URL
 		}
 		if e.Reason == egressproxy.ReasonUnused && policy.Freezes(netpolicy.Domain(e.Name)) && !a.hasRequested(e, entries) {
 			o.Download = client.DownloadMissed
 		}
 		a.log.add(e.Time, entry{outcome: o, Connections: e.Connections, Sent: e.Sent, Received: e.Received, Secrets: e.Secrets})
+		m.noteIncident(a, o, sandbox.Incident{Kind: e.Incident, Count: e.Connections, FirstAt: e.Time, LastAt: e.Last})
 	}
 }
 

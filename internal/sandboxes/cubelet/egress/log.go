@@ -50,6 +50,8 @@ type entry struct {
 type storedLog struct {
 	Entries []*entry `json:"entries"`
 	Dropped int64    `json:"dropped,omitempty"`
+	// Positions is egressproxy.Recording.Positions. It is in this file because the file moves with the sandbox.
+	Positions map[string]int `json:"replay_positions,omitempty"`
 }
 
 // sandboxLog is the egress log of one sandbox. It reads its file at the first use, so a sandbox
@@ -64,6 +66,8 @@ type sandboxLog struct {
 	entries map[outcome]*entry // nil until loaded
 	dropped int64
 	dirty   bool
+
+	positions map[string]int
 }
 
 // loadLocked treats a missing file as empty, and a damaged one as a log that has dropped an event.
@@ -79,7 +83,7 @@ func (l *sandboxLog) loadLocked() {
 		l.dropped = 1
 		return
 	}
-	l.dropped = stored.Dropped
+	l.dropped, l.positions = stored.Dropped, stored.Positions
 	for _, e := range stored.Entries {
 		if e != nil {
 			l.entries[e.outcome] = e
@@ -109,6 +113,24 @@ func (l *sandboxLog) add(at time.Time, more entry) {
 		}
 	}
 	e.Last, l.dirty = at, true
+}
+
+func (l *sandboxLog) advance(positions map[string]int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.loadLocked()
+	if l.positions == nil {
+		l.positions = map[string]int{}
+	}
+	maps.Copy(l.positions, positions)
+	l.dirty = true
+}
+
+func (l *sandboxLog) replayPositions() map[string]int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.loadLocked()
+	return maps.Clone(l.positions)
 }
 
 // has reports whether the outcome of any entry matches.
@@ -192,5 +214,5 @@ func (l *sandboxLog) takeChanges() ([]byte, error) {
 		return nil, nil
 	}
 	l.dirty = false
-	return json.Marshal(storedLog{Entries: slices.Collect(maps.Values(l.entries)), Dropped: l.dropped})
+	return json.Marshal(storedLog{Entries: slices.Collect(maps.Values(l.entries)), Dropped: l.dropped, Positions: l.positions})
 }

@@ -74,7 +74,13 @@ func (s *sandbox) dial(ctx context.Context, to target, plain bool) (_ *serverCon
 		var c *serverConn
 		if c, err = s.server.connect(ctx, target{to.name, ip, to.port}, plain, timeout); err == nil {
 			release := s.hold(func(next *config) bool { return allows(next, ip) }, func() { reset(c.tcp) })
-			c.release = sync.OnceFunc(func() { release(); s.servers.release() })
+			c.release = sync.OnceFunc(func() {
+				release()
+				s.servers.release()
+				if c.via != nil {
+					s.leftUpstream.Store(true)
+				}
+			})
 			return c, nil
 		}
 	}
@@ -137,14 +143,14 @@ func (s *server) connect(ctx context.Context, to target, plain bool, timeout tim
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if !to.ip.IsValid() {
-		return s.proxy.connect(ctx, s.roots, to, plain)
+		return s.connectUpstream(ctx, to, plain)
 	}
 	address := netip.AddrPortFrom(to.ip, to.port)
 	if err := s.checkFixedRules(address); err != nil {
 		return nil, err
 	}
 	if s.proxy.serves(to) {
-		return s.proxy.connect(ctx, s.roots, to, plain)
+		return s.connectUpstream(ctx, to, plain)
 	}
 	return dialTCP(ctx, address.String())
 }

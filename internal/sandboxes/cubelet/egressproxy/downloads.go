@@ -2,6 +2,7 @@ package egressproxy
 
 import (
 	"cmp"
+	"compress/gzip"
 	"context"
 	"errors"
 	"io"
@@ -48,7 +49,8 @@ type frozenRequest struct {
 	dir     *recordingdir.Dir
 	uri     string // the path and the query
 	key     recording.Key
-	started bool // A part of the response has been written.
+	body    []byte // of a Git fetch
+	started bool   // A part of the response has been written.
 }
 
 func (c *client) serveDownload(w http.ResponseWriter, r *http.Request) {
@@ -64,8 +66,7 @@ func (c *client) serveDownload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	why := refusalOf(err)
-	logged, _, _ := strings.Cut(x.key.URL, "?") // A query may hold a token.
-	c.meter.noteURL(x.name, why, logged[:min(len(logged), maxLoggedURL)])
+	x.note(err)
 	if x.started {
 		reset(c.tcp) // so that the program cannot take the part for the whole
 		return
@@ -73,7 +74,19 @@ func (c *client) serveDownload(w http.ResponseWriter, r *http.Request) {
 	clear(w.Header())
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Connection", "close")
-	http.Error(w, "Paddock's egress proxy: "+cmp.Or(logged, string(x.name))+": "+why.reason, why.status)
+	http.Error(w, "Paddock's egress proxy: "+cmp.Or(x.plainURL(), string(x.name))+": "+why.reason, why.status)
+}
+
+// note logs why the request did not get a lasting answer.
+func (x *frozenRequest) note(err error) {
+	url := x.plainURL()
+	x.client.meter.noteURL(x.name, err, url[:min(len(url), maxLoggedURL)])
+}
+
+// plainURL leaves out the query, which may hold a token.
+func (x *frozenRequest) plainURL() string {
+	url, _, _ := strings.Cut(x.key.URL, "?")
+	return url
 }
 
 func (x *frozenRequest) respond() error {
@@ -85,20 +98,41 @@ func (x *frozenRequest) respond() error {
 		return errUnreadable
 	case len(header["Authorization"])+len(header["Proxy-Authorization"]) > 0:
 		return errCredentials
+	case recording.IsGitFetch(x.r):
+		if err := x.readFetch(); err != nil {
+			return err
+		}
 	case x.r.Method != http.MethodGet && x.r.Method != http.MethodHead:
 		return x.refuseMethod()
 	}
-	e, err := x.dir.Lookup(x.key)
-	if errors.Is(err, recordingdir.ErrNoEntry) && x.dir.Writable {
-		if err := x.record(); err != nil || x.started {
-			return err
-		}
-		e, err = x.dir.Lookup(x.key)
+	if x.dir.Writable {
+		return x.record()
 	}
+	answer, err := x.dir.Next(x.key)
 	if err != nil {
 		return x.storageRefusal(err)
 	}
-	return x.replay(e)
+	return x.replay(answer)
+}
+
+// readFetch reads the body of a Git fetch, which completes its key.
+func (x *frozenRequest) readFetch() (err error) {
+	var body io.Reader = x.r.Body
+	if x.r.Header.Get("Content-Encoding") == "gzip" {
+		if body, err = gzip.NewReader(body); err != nil {
+			return errFetch
+		}
+	}
+	if !x.client.sandbox.gitFetches.acquire() {
+		return errLimit
+	}
+	context.AfterFunc(x.r.Context(), x.client.sandbox.gitFetches.release) // That context ends with the request.
+	x.body, err = io.ReadAll(io.LimitReader(body, recording.MaxFetchBytes+1))
+	x.key.Fetch = recording.FetchDigest(x.body)
+	if err != nil || len(x.body) > recording.MaxFetchBytes || x.key.Fetch == "" {
+		return errFetch
+	}
+	return nil
 }
 
 // identify checks the request against the current policy, and finds its key.
@@ -121,7 +155,7 @@ func (x *frozenRequest) identify() (err error) {
 	if !strings.HasPrefix(x.uri, "/") {
 		return errTarget
 	}
-	x.key = recording.Key{Method: http.MethodGet, URL: scheme + string(x.name) + x.uri, Accept: recording.Escape(strings.Join(r.Header["Accept"], ", "))}
+	x.key = recording.NewKey(r.Method, scheme+string(x.name)+x.uri, r.Header)
 	if x.to, err = config.route(x.name, c.dialed); err == nil && !x.key.Valid() {
 		return errLongRequest
 	}
@@ -130,18 +164,14 @@ func (x *frozenRequest) identify() (err error) {
 
 // refuseMethod refuses a request that is no download. A recording notes it, so that a replay knows that it is no miss.
 func (x *frozenRequest) refuseMethod() error {
-	url, _, _ := strings.Cut(x.key.URL, "?")
-	note := recording.Entry{Key: recording.Key{Method: x.r.Method, URL: url}}
-	if !note.Valid() {
-		return errLongRequest
-	}
+	note := recording.Entry{Key: recording.Key{Method: x.r.Method, URL: x.plainURL()}}
 	if x.dir.Writable {
 		if err := x.dir.Add(note); err != nil {
 			return x.storageRefusal(err)
 		}
 		return errMethod
 	}
-	switch _, err := x.dir.Lookup(note.Key); {
+	switch _, err := x.dir.Next(note.Key); {
 	case err == nil:
 		return errMethodAgain
 	case errors.Is(err, recordingdir.ErrNoEntry):
@@ -151,21 +181,29 @@ func (x *frozenRequest) refuseMethod() error {
 	}
 }
 
-// replay sends a stored response. For a file, net/http also serves ranges and conditions.
-func (x *frozenRequest) replay(e recording.Entry) error {
-	body, err := x.dir.Body(x.client.sandbox.ctx, e) // The check outlasts a program that gives up, so its retry is quick.
+// replay sends a stored answer. If that was recorded for another request, net/http serves ranges and conditions from it.
+func (x *frozenRequest) replay(a recordingdir.Answer) error {
+	body, err := x.dir.Body(x.client.sandbox.ctx, a.Entry) // The check outlasts a program that gives up, so its retry is quick.
 	if err != nil {
 		return x.storageRefusal(err)
 	}
 	defer body.Close()
 	content := &watchedFile{file: body}
-	x.start(e)
-	if e.Status == http.StatusOK {
-		modified, _ := http.ParseTime(e.Header["Last-Modified"]) // The zero time stands for none.
+	own := recording.Digests{} // A redirect often repeats the request's query, and some programs check that.
+	own.Conceal(x.uri)
+	x.start(a.WithURLs(own.Reveal))
+	if a.Transient() && a.Last {
+		x.note(serverError(a.Status))
+	}
+	if !a.Exact && a.Whole() && a.Status == http.StatusOK {
+		modified, _ := http.ParseTime(a.Header["Last-Modified"]) // The zero time stands for none.
+		x.w.Header().Del("Content-Length")
 		http.ServeContent(x.w, x.r, "", modified, content)
 	} else {
-		x.w.Header().Set("Content-Length", strconv.FormatInt(e.Size, 10))
-		x.w.WriteHeader(e.Status)
+		if a.Method != http.MethodHead {
+			x.w.Header().Set("Content-Length", strconv.FormatInt(a.Size, 10))
+		}
+		x.w.WriteHeader(a.Status)
 		_, _ = io.Copy(x.w, content) // The program may be gone, and content keeps the other errors.
 	}
 	if content.failed.Load() {
@@ -177,11 +215,10 @@ func (x *frozenRequest) replay(e recording.Entry) error {
 // start sets the header of the response, and logs the request as allowed.
 func (x *frozenRequest) start(e recording.Entry) {
 	x.started = true
-	x.w.Header()["Content-Type"] = nil // so that net/http does not guess one
-	own := recording.Digests{}         // A redirect often repeats the request's query, and some programs check that.
-	own.Conceal(x.uri)
-	for name, value := range e.WithURLs(own.Reveal).WithURLs(x.client.sandbox.queries.reveal).Header {
-		x.w.Header().Set(name, value)
+	header := x.w.Header()
+	header["Content-Type"], header["Date"] = nil, nil // so that net/http adds neither
+	for name, value := range e.Header {
+		header[name] = strings.Split(value, "\n")
 	}
 	x.client.meter.note(x.name, nil)
 }

@@ -2,14 +2,14 @@ package egressproxy
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/proxywire"
@@ -17,23 +17,19 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/recording"
 )
 
-// stallTimeout ends a download from a server that sends nothing. A program that reads nothing loses its copy after it.
-const stallTimeout = 2 * time.Minute
+const (
+	// stallTimeout ends a download from a server that sends nothing, once the program has left.
+	stallTimeout = 2 * time.Minute
+	// maxScreenedBytes bounds the body of a redirect or an error that is searched for the request's query.
+	maxScreenedBytes = 256 << 10
+)
 
-// record stores the server's response, unless another request has done so meanwhile. It fetches the whole body, even if
-// the program wants a part or leaves. A program that wants all of it gets it while it arrives, because some wait only seconds.
+// forwardedHeaders are the program's headers that reach the server. No cookie or key is among them, so the answer is a public one.
+var forwardedHeaders = slices.Concat([]string{"Accept", "Cache-Control", "Git-Protocol", "User-Agent"}, recording.PartHeaders)
+
+// record sends the request to the server. The program gets the answer as it arrives, and the recording gets all
+// of it, even if the program leaves.
 func (x *frozenRequest) record() error {
-	release, err := x.client.sandbox.awaitTurn(x.r.Context(), x.key.Concealed())
-	if err != nil {
-		panic(http.ErrAbortHandler) // The program has left, and the other request logs the outcome.
-	}
-	defer release()
-	if _, err := x.dir.Lookup(x.key); !errors.Is(err, recordingdir.ErrNoEntry) {
-		return nil
-	}
-	if recording.HasDigests(x.uri) {
-		return errConcealed
-	}
 	conn, _, err := x.client.sandbox.dialHTTP(x.to, protocolHTTP1)
 	if err != nil {
 		return err
@@ -43,104 +39,87 @@ func (x *frozenRequest) record() error {
 	if err != nil {
 		return err
 	}
-	e, storable := recording.NewEntry(x.key, response.StatusCode, response.Header)
-	if !storable {
-		return unstorable(response.StatusCode)
-	}
-	if e.Status == http.StatusOK && response.ContentLength < 0 && len(response.TransferEncoding) == 0 {
-		return errUnframed
-	}
-	e.WithURLs(x.client.sandbox.queries.remember)
-	if e.Status >= http.StatusMultipleChoices && strings.ContainsAny(x.uri+e.Header["Location"], "?#") { // Redirects and errors often repeat the URL.
-		response.Body = http.NoBody
-		delete(e.Header, "Content-Encoding")
-	}
 	draft, err := x.dir.NewDraft()
 	if err != nil {
 		return x.storageRefusal(err)
 	}
 	defer draft.Close()
-	copyTo := io.Discard
-	if x.r.Method == http.MethodGet && x.r.Header.Get("Range") == "" && e.Status == http.StatusOK && response.ContentLength != 0 {
-		x.start(e)
-		if copyTo = x.w; response.ContentLength > 0 {
-			x.w.Header().Set("Content-Length", strconv.FormatInt(response.ContentLength, 10))
-		}
+	e := recording.NewEntry(x.key, response.StatusCode, response.Header)
+	x.start(e)
+	x.w.WriteHeader(e.Status)
+	if e.Transient() {
+		x.note(serverError(e.Status))
 	}
-	return x.store(draft, e, response.Body, copyTo)
-}
-
-// maxRecordedQueries bounds the parameters that a sandbox's recordedQueries has.
-const maxRecordedQueries = 4096
-
-// recordedQueries has the queries of the latest redirects that a sandbox has recorded. The recording has only their
-// digests, but the program needs the real URL to follow one.
-type recordedQueries struct {
-	mu             sync.Mutex
-	newer, earlier recording.Digests
-}
-
-func (q *recordedQueries) remember(url string) string {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.newer == nil || len(q.newer) >= maxRecordedQueries/2 {
-		q.newer, q.earlier = recording.Digests{}, q.newer
+	if tokens := recording.Tokens(x.uri, e.Header["Location"]); e.Status >= http.StatusMultipleChoices && len(tokens) > 0 {
+		return x.storeScreened(draft, e, response, tokens)
 	}
-	return q.newer.Conceal(url)
+	return x.relay(response, draft, func() error { return draft.Commit(x.client.sandbox.ctx, e) })
 }
 
-func (q *recordedQueries) reveal(url string) string {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.earlier.Reveal(q.newer.Reveal(url))
-}
-
-// awaitTurn makes the requests for one key take turns, so that all get the first response.
-func (s *sandbox) awaitTurn(ctx context.Context, key recording.Key) (release func(), _ error) {
-	done := make(chan struct{})
-	for {
-		other, busy := s.fetches.LoadOrStore(key, done)
-		if !busy {
-			return func() { s.fetches.Delete(key); close(done) }, nil
+// storeScreened stores a redirect or an error, without its body if that may repeat one of the tokens.
+func (x *frozenRequest) storeScreened(draft *recordingdir.Draft, e recording.Entry, response *http.Response, tokens []string) error {
+	var body bytes.Buffer
+	keep := writerFunc(func(p []byte) (int, error) {
+		body.Write(p[:min(len(p), maxScreenedBytes+1-body.Len())])
+		return len(p), nil
+	})
+	return x.relay(response, keep, func() error {
+		repeats := slices.ContainsFunc(tokens, func(token string) bool { return bytes.Contains(body.Bytes(), []byte(token)) })
+		if repeats || body.Len() > maxScreenedBytes || e.Header["Content-Encoding"] != "" {
+			body.Reset()
+			delete(e.Header, "Content-Encoding")
 		}
-		select {
-		case <-other.(chan struct{}):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if _, err := draft.Write(body.Bytes()); err != nil {
+			return err
 		}
-	}
+		return draft.Commit(x.client.sandbox.ctx, e)
+	})
 }
 
-// fetch sends the proxy's own request. Of the program's fields it has only two, so no cookie or key can shape the response.
-// It does not ask the server to close the connection, because some servers would then not mark the end of the body.
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// fetch sends the proxy's own request. It does not ask the server to close the connection, because some servers would
+// then not mark the end of the body.
 func (x *frozenRequest) fetch(conn *serverConn) (*http.Response, error) {
-	r := &request{method: http.MethodGet, target: x.uri, header: fields{"Host: " + string(x.name), "Accept-Encoding: identity"}}
-	for _, name := range []string{"Accept", "User-Agent"} {
+	r := &request{method: x.r.Method, target: x.uri, header: fields{"Host: " + string(x.name), "Accept-Encoding: identity"}}
+	for _, name := range forwardedHeaders {
 		for _, value := range x.r.Header[name] {
 			r.header = append(r.header, name+": "+value)
 		}
+	}
+	if x.key.Fetch != "" {
+		r.header = append(r.header, "Content-Type: "+x.r.Header.Get("Content-Type"), "Content-Length: "+strconv.Itoa(len(x.body)))
 	}
 	if conn.origin != "" {
 		if err := r.addressTo(conn); err != nil {
 			return nil, err
 		}
 	}
-	_ = conn.SetWriteDeadline(time.Now().Add(stallTimeout)) // fails only on a closed connection, as does the call below
+	_ = conn.SetWriteDeadline(time.Now().Add(stallTimeout)) // fails only on a closed connection, as do the calls below
 	out := bufio.NewWriter(conn)
-	if r.header.writeAfter(out, r.method+" "+r.origin+r.target+" HTTP/1.1"); out.Flush() != nil {
+	r.header.writeAfter(out, r.method+" "+r.origin+r.target+" HTTP/1.1")
+	if _, err := out.Write(x.body); err != nil || out.Flush() != nil {
 		return nil, errResponse
 	}
+	// While the program waits, its own patience decides, as it would without a recording.
+	program := x.r.Context()
+	impatient := func() { _ = conn.SetReadDeadline(time.Now().Add(stallTimeout)) }
+	context.AfterFunc(program, impatient)
 	limited := &io.LimitedReader{N: maxHeader, R: readerFunc(func(p []byte) (int, error) {
-		_ = conn.SetReadDeadline(time.Now().Add(stallTimeout))
+		if program.Err() != nil {
+			impatient()
+		}
 		return conn.Read(p)
 	})}
 	in := bufio.NewReader(limited)
-	response, err := http.ReadResponse(in, nil)
+	response, err := http.ReadResponse(in, x.r)
 	for err == nil && response.StatusCode/100 == 1 {
-		response, err = http.ReadResponse(in, nil)
+		response, err = http.ReadResponse(in, x.r)
 	}
 	limited.N = math.MaxInt64
-	if err != nil {
+	if err != nil || response.StatusCode < http.StatusOK {
 		return nil, errResponse
 	}
 	if conn.via != nil && proxywire.FromProxy(response.StatusCode, response.Header) {
@@ -153,28 +132,32 @@ func (x *frozenRequest) fetch(conn *serverConn) (*http.Response, error) {
 	return response, nil
 }
 
-// store writes body to the recording and to the program. The program gets the last byte only after the
-// commit, so it never has a complete response that the recording lacks.
-func (x *frozenRequest) store(draft *recordingdir.Draft, e recording.Entry, body io.Reader, program io.Writer) error {
-	control := http.NewResponseController(x.w)
-	defer func() { _ = control.SetWriteDeadline(time.Time{}) }()
+// relay copies a body to the program and to the recording. The program gets the end of the response only after
+// commit, so it never has a complete one that the recording lacks.
+func (x *frozenRequest) relay(response *http.Response, store io.Writer, commit func() error) error {
+	control, present := http.NewResponseController(x.w), true
 	send := func(p []byte) {
-		_ = control.SetWriteDeadline(time.Now().Add(stallTimeout))
-		if _, err := program.Write(p); err != nil || x.started && control.Flush() != nil {
-			program = io.Discard // A replay may still want the body.
+		if present {
+			_, err := x.w.Write(p)
+			present = err == nil && control.Flush() == nil // A replay may still want the body.
 		}
 	}
-	buffer, held := buffers.Get(), 0
+	if response.Body != http.NoBody {
+		send(nil) // the header
+	}
+	buffer, left := buffers.Get(), response.ContentLength // negative if the end of the chunks completes the response
 	defer buffers.Put(buffer)
-	for {
-		n, readErr := body.Read(buffer[held:])
-		if _, err := draft.Write(buffer[held:][:n]); err != nil {
+	var last []byte
+	for left != 0 {
+		n, readErr := response.Body.Read(buffer)
+		if _, err := store.Write(buffer[:n]); err != nil {
 			return x.storageRefusal(err)
 		}
-		if n > 0 {
-			last := held + n - 1
-			send(buffer[:last])
-			buffer[0], held = buffer[last], 1
+		left -= int64(n)
+		if left == 0 {
+			last = buffer[:n]
+		} else if n > 0 {
+			send(buffer[:n])
 		}
 		if errors.Is(readErr, io.EOF) {
 			break
@@ -182,9 +165,11 @@ func (x *frozenRequest) store(draft *recordingdir.Draft, e recording.Entry, body
 			return errPartial
 		}
 	}
-	if err := draft.Commit(x.client.sandbox.ctx, e); err != nil {
+	if err := commit(); err != nil {
 		return x.storageRefusal(err)
 	}
-	send(buffer[:held])
+	if len(last) > 0 {
+		send(last)
+	}
 	return nil
 }

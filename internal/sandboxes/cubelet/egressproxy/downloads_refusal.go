@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -27,13 +26,12 @@ var (
 	errMiss        = &refusal{Blocked, http.StatusForbidden, "the recording does not have this download"}
 	errFrozen      = &refusal{Blocked, http.StatusForbidden, ReasonFrozen}
 	errCredentials = &refusal{Blocked, http.StatusForbidden, "a request with credentials cannot be recorded or replayed; make the domain live"}
-	errMethod      = &refusal{Blocked, http.StatusForbidden, "only GET and HEAD requests can be recorded or replayed"}
-	errMethodAgain = &refusal{Blocked, http.StatusForbidden, "only GET and HEAD requests can be replayed; the recorded run did without this request too"}
-	errLongRequest = &refusal{Blocked, http.StatusForbidden, "the URL or the Accept header is too long for a recording"}
-	errConcealed   = &refusal{Blocked, http.StatusForbidden, "an earlier sandbox recorded the redirect to this URL without following it, and its query is not stored; record into a new task"}
+	errMethod      = &refusal{Blocked, http.StatusForbidden, "only GET and HEAD requests and Git's fetches can be recorded or replayed"}
+	errMethodAgain = &refusal{Blocked, http.StatusForbidden, "this method cannot be replayed; the recorded run did without this request too"}
+	errLongRequest = &refusal{Blocked, http.StatusForbidden, "the URL, or a header that selects the answer, is too long for a recording"}
+	errFetch       = &refusal{Blocked, http.StatusForbidden, "the Git fetch is malformed, or too large for a recording"}
 	errMixed       = &refusal{Blocked, http.StatusMisdirectedRequest, "recorded and live domains need separate connections, and recorded ones need HTTP/1"}
 	errPartial     = &refusal{Failed, http.StatusBadGateway, "the server sent only a part of the body, which was not recorded"}
-	errUnframed    = &refusal{Failed, http.StatusBadGateway, "the response has neither a length nor chunks, so it may be incomplete and was not recorded; make the domain live"}
 
 	errNoTask      = &refusal{Failed, http.StatusForbidden, "the recording does not have this task"}
 	errDamaged     = &refusal{Failed, http.StatusForbidden, "the recording is damaged: a body or the task's index has changed or is missing"}
@@ -41,23 +39,32 @@ var (
 	errUnwritable  = &refusal{Failed, http.StatusForbidden, "the recording could not be written; another user may own the task's index"}
 	errFull        = &refusal{Failed, http.StatusForbidden, "the recording's volume is full"}
 	errOversize    = &refusal{Failed, http.StatusForbidden, "the response or the task's index exceeds a limit of recordings"}
-	errInterrupted = &refusal{Failed, http.StatusForbidden, "downloads may have been interrupted, and this log may lack some of them"}
+	errInterrupted = &refusal{Failed, http.StatusForbidden, "the egress proxy was restarted, which cut its connections and may have lost entries of the egress log"}
+	errCutOff      = &refusal{Failed, http.StatusForbidden, "a pause has cut off a download"}
 )
 
-// unstorable is the refusal for a response that must not be recorded. The program gets its status if that is an error.
-func unstorable(status int) *refusal {
-	r := &refusal{Failed, http.StatusBadGateway, fmt.Sprint("the server responded with status ", status, ", which was not recorded")}
-	if status >= http.StatusBadRequest && status < 600 {
-		r.status = status
-	}
-	return r
+// misses has the refusal for each way in which a recording can lack an answer.
+var misses = map[error]*refusal{
+	recordingdir.ErrNoEntry:       errMiss,
+	recordingdir.ErrOtherAccept:   {Blocked, http.StatusForbidden, "the recording has this URL only for another Accept header, for which the server may send another format"},
+	recordingdir.ErrOtherProtocol: {Blocked, http.StatusForbidden, "the recording has this URL only for another Git-Protocol header"},
+	recordingdir.ErrOtherFetch:    {Blocked, http.StatusForbidden, "the recording has only fetches of other commits or with other options from this repository"},
+	recordingdir.ErrOnlyParts:     {Blocked, http.StatusForbidden, "the recording has this URL only for HEAD, or for another Range or If- header"},
+}
+
+// serverError is the entry of the log for a transient error, which the program gets as the server has sent it.
+func serverError(status int) *refusal {
+	return &refusal{Failed, status, fmt.Sprint("the server responded with status ", status, " when this was recorded")}
 }
 
 // storageRefusal explains an error of the recording's directory.
 func (x *frozenRequest) storageRefusal(err error) *refusal {
+	for cause, miss := range misses {
+		if errors.Is(err, cause) {
+			return miss
+		}
+	}
 	switch {
-	case errors.Is(err, recordingdir.ErrNoEntry):
-		return errMiss
 	case errors.Is(err, recordingdir.ErrNoIndex):
 		return errNoTask
 	case errors.Is(err, recording.ErrDamaged):
@@ -72,11 +79,6 @@ func (x *frozenRequest) storageRefusal(err error) *refusal {
 	return errUnreadable
 }
 
-// Interruption returns the entry that tells a sandbox with a recording that it cannot rely on its log.
-func Interruption() Entry {
-	return Entry{Time: time.Now(), Verdict: errInterrupted.verdict, Reason: errInterrupted.reason, Connections: 1}
-}
-
 // DownloadProblem returns client.DownloadMissed, client.DownloadFailed or "" for an entry about a recorded name, or about no name.
 func (e Entry) DownloadProblem() string {
 	is := func(list ...*refusal) bool {
@@ -85,7 +87,7 @@ func (e Entry) DownloadProblem() string {
 	switch {
 	case e.Verdict == Allowed, is(errPolicy, errMethodAgain, errUnused, errNoRequest): // Programs open connections that they never use.
 		return ""
-	case is(errNoTask, errDamaged, errUnreadable, errUnwritable, errFull, errOversize, errInterrupted, errNoAuthority):
+	case is(errNoTask, errDamaged, errUnreadable, errUnwritable, errFull, errOversize, errInterrupted, errCutOff, errNoAuthority):
 		return api.DownloadFailed
 	}
 	return api.DownloadMissed

@@ -4,20 +4,20 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	api "github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/recordingdir"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
@@ -31,8 +31,13 @@ func newVolume(t *testing.T, size string) string {
 
 // frozen returns a sandbox that has the internet, with neighbor.test live. With a version it replays, and otherwise it records.
 func (w *world) frozen(dir, task, version string) *box {
+	return w.frozenAt(dir, task, Recording{Version: version})
+}
+
+func (w *world) frozenAt(dir, task string, r Recording) *box {
+	r.Dir = dir
 	b := w.sandbox(netpolicy.Policy{Internet: true, Downloads: &netpolicy.Downloads{Task: task, Live: []netpolicy.Domain{"neighbor.test"}}})
-	b.Recording, b.dials = Recording{Dir: dir, Version: version}, otherIP
+	b.Recording, b.dials = r, otherIP
 	b.set(token)
 	return b
 }
@@ -59,64 +64,58 @@ func contentOf(t *testing.T, dir string) (all string) {
 	return all
 }
 
-func TestReplayRepeatsTheFirstResponses(t *testing.T) {
+func TestReplayAnswersWhatWasRecorded(t *testing.T) {
 	w, dir := newWorld(t), newVolume(t, "16m")
-	var serial atomic.Int64
-	w.mux.HandleFunc("/changing", func(out http.ResponseWriter, r *http.Request) {
+	w.mux.HandleFunc("/ranged", func(out http.ResponseWriter, _ *http.Request) {
 		out.Header().Set("Etag", `"tag"`)
-		fmt.Fprint(out, "release ", serial.Add(1), " as ", r.Header.Get("Accept"))
+		fmt.Fprint(out, "0123456789")
 	})
-	w.mux.HandleFunc("/ranged", func(out http.ResponseWriter, _ *http.Request) { fmt.Fprint(out, "0123456789") })
 	w.mux.HandleFunc("/large", func(out http.ResponseWriter, _ *http.Request) { fmt.Fprint(out, strings.Repeat("x", 3<<20), "end") })
-	w.mux.HandleFunc("/empty", func(http.ResponseWriter, *http.Request) {})
 	w.mux.HandleFunc("/gone", http.NotFound)
 	w.mux.Handle("/moved", http.RedirectHandler("https://api.test/ranged?signature=1", http.StatusFound))
 	use := func(b *box) {
-		var racing sync.WaitGroup
-		for range 8 {
-			racing.Go(func() { b.want("GET https://cdn.test/changing Accept short", "200 release 1 as short") })
-		}
-		racing.Wait()
-		b.want("GET https://cdn.test/changing Accept full", "200 release 2 as full")
-		b.want(`GET https://cdn.test/changing Accept full If-None-Match "tag"`, "304")
-		b.want("GET http://cdn.test/changing", "200 release 3 as")
-		b.want("GET https://cdn.test/ranged Range bytes=2-4", "206 234")
-		b.want("HEAD https://cdn.test/large", "200")
+		b.want("GET https://cdn.test/ranged", "200 0123456789")
 		b.want("GET https://cdn.test/large", strings.Repeat("x", 3<<20)+"end")
 		b.want("GET http://cdn.test/large", strings.Repeat("x", 3<<20)+"end")
-		b.want("GET https://cdn.test/empty", "200")
 		b.want("GET https://cdn.test/gone", "404 404 page not found")
 		b.want("GET https://cdn.test/moved", "200 0123456789")
 	}
 	recorder := w.frozen(dir, "task", "")
 	use(recorder)
 	recorder.want("POST https://cdn.test/audit?key=1", errMethod.reason)
-	w.wantRequests(10)
+	w.wantRequests(12)
 
 	b := w.frozen(dir, "task", "v1")
 	b.NameServers = nil
 	b.set(token)
 	use(b)
+	// Another tool asks for parts of what the first has fetched whole.
+	b.want("GET https://cdn.test/ranged Range bytes=2-4", "206 234")
+	b.want(`GET https://cdn.test/ranged If-None-Match "tag"`, "304")
+	b.want("HEAD https://cdn.test/large", "200")
 	b.want("POST https://cdn.test/audit?key=2", errMethodAgain.reason)
 	b.want("POST https://cdn.test/other", errMethod.reason)
 	b.want("GET https://cdn.test/later?token=1", "403 Paddock's egress proxy: https://cdn.test/later: "+errMiss.reason)
 	w.frozen(dir, "other", "v1").want("GET https://cdn.test/ranged", errNoTask.reason)
-	w.wantRequests(10)
+	w.wantRequests(12)
 	w.wantProblem("https://cdn.test/audit", errMethodAgain, "")
 	w.wantProblem("https://cdn.test/other", errMethod, api.DownloadMissed)
 	w.wantProblem("https://cdn.test/later", errMiss, api.DownloadMissed)
 	w.wantProblem("https://cdn.test/ranged", errNoTask, api.DownloadFailed)
 }
 
-func TestRecordingStoresNothingPrivateOrTransient(t *testing.T) {
+func TestRecordingStoresNothingPrivateOrPartial(t *testing.T) {
 	w, dir := newWorld(t), newVolume(t, "1m")
 	w.dns.Set("private.test", "@ 60 A "+privateIP)
 	w.mux.HandleFunc("/cookie", func(out http.ResponseWriter, r *http.Request) {
 		out.Header().Set("Set-Cookie", "id=marked")
 		fmt.Fprint(out, "got:", r.Header.Get("Cookie"), r.Header.Get("X-Api-Key"))
 	})
-	w.mux.HandleFunc("/marked-429", func(out http.ResponseWriter, _ *http.Request) { out.WriteHeader(http.StatusTooManyRequests) })
-	w.mux.HandleFunc("/marked-503", func(out http.ResponseWriter, _ *http.Request) { out.WriteHeader(http.StatusServiceUnavailable) })
+	w.mux.HandleFunc("/echo", func(out http.ResponseWriter, r *http.Request) {
+		out.Header().Set("X-Next", "see <https://cdn.test"+r.RequestURI+">")
+		out.Header().Set("X-Access-Token", "marked")
+		http.Error(out, r.RequestURI, http.StatusNotFound)
+	})
 	w.mux.HandleFunc("/marked-cut", func(out http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(out, "marked start")
 		_ = http.NewResponseController(out).Flush()
@@ -129,8 +128,7 @@ func TestRecordingStoresNothingPrivateOrTransient(t *testing.T) {
 
 	b.want("GET https://cdn.test/cookie Cookie marked X-Api-Key marked", "200 got:")
 	b.want("GET https://cdn.test/marked Authorization marked", errCredentials.reason)
-	b.want("GET https://cdn.test/marked-429", unstorable(429).reason)
-	b.want("GET https://cdn.test/marked-503", unstorable(503).reason)
+	b.want("GET https://cdn.test/echo?token=marked", "404 /echo?token=marked")
 	for _, path := range []string{"marked-cut", "marked-huge"} {
 		if got := fetch(b.http1, "GET https://cdn.test/"+path); strings.HasPrefix(got, "200") {
 			t.Errorf("%s looked complete: %.100s", path, got)
@@ -202,7 +200,7 @@ func TestRecordingContinuesAfterTheProxyDies(t *testing.T) {
 	b.want("GET https://cdn.test/first", "cdn.test/first")
 	b.want("GET https://cdn.test/second", "cdn.test/second")
 	w.frozen(dir, "task", "v1").want("GET https://cdn.test/second", "cdn.test/second")
-	w.wantRequests(2)
+	w.wantRequests(6)
 }
 
 func TestRecordingThroughTheUpstreamProxy(t *testing.T) {
@@ -214,7 +212,7 @@ func TestRecordingThroughTheUpstreamProxy(t *testing.T) {
 		b.want("GET http://cdn.test/a?b", "200 http://cdn.test/a?b")
 		b.want("GET http://cdn.test/quote", "403") // The page has the proxy's password.
 	}
-	if content := contentOf(t, dir); len(tunnels) != 1 || strings.Contains(content, "Basic") {
+	if content := contentOf(t, dir); len(tunnels) != 2 || strings.Contains(content, "Basic") {
 		t.Errorf("after %d tunnels, the volume has %s", len(tunnels), content)
 	}
 }
@@ -241,15 +239,58 @@ func TestARecordingServesOnlyAllowedNames(t *testing.T) {
 	}
 }
 
-func TestABodyWithoutAMarkedEndIsNotRecorded(t *testing.T) {
+func TestAReplayServesOtherToolsAsTheServerWould(t *testing.T) {
 	w, dir := newWorld(t), newVolume(t, "1m")
-	w.mux.HandleFunc("/unframed", func(out http.ResponseWriter, _ *http.Request) {
-		out.Header().Set("Transfer-Encoding", "identity") // The server then ends the body by closing the connection.
-		fmt.Fprint(out, "the first half")
+	const json, html = "application/vnd.pypi.simple.v1+json", "text/html"
+	w.mux.HandleFunc("/index", func(out http.ResponseWriter, _ *http.Request) {
+		out.Header().Set("Vary", "Accept-Encoding, Accept")
+		out.Header().Set("Content-Type", json)
+		fmt.Fprint(out, "index")
 	})
-	w.frozen(dir, "task", "").want("GET http://cdn.test/unframed", errUnframed.reason)
-	w.wantProblem("http://cdn.test/unframed", errUnframed, api.DownloadMissed)
-	if content := contentOf(t, dir); content != "" {
-		t.Errorf("the volume has %s", content)
+	recorder := w.frozen(dir, "task", "")
+	recorder.want("GET https://cdn.test/index Accept "+json+","+html+";q=0.01", "200 index")
+	recorder.want("GET https://cdn.test/file Accept */*", "cdn.test/file")
+	recorder.want("HEAD https://cdn.test/peeked", "200")
+
+	b := w.frozen(dir, "task", "v1")
+	b.want("GET https://cdn.test/index Accept "+html+";q=0.2,"+json, "200 index")
+	b.want("GET https://cdn.test/file Accept application/octet-stream", "cdn.test/file")
+	for _, accept := range []string{html, "*/*", json + ";q=0"} {
+		b.want("GET https://cdn.test/index Accept "+accept, misses[recordingdir.ErrOtherAccept].reason)
 	}
+	b.want("HEAD https://cdn.test/peeked Accept text/plain", "200")
+	b.want("GET https://cdn.test/peeked", misses[recordingdir.ErrOnlyParts].reason)
+}
+
+func TestChangingAnswersReplayInOrder(t *testing.T) {
+	positions := map[string]int{}
+	w := newWorld(t, func(o *Options) { o.Advance = func(_ string, moved map[string]int) { maps.Copy(positions, moved) } })
+	dir, statuses := newVolume(t, "1m"), make(chan int, 4)
+	w.mux.HandleFunc("/job", func(out http.ResponseWriter, _ *http.Request) { out.WriteHeader(<-statuses) })
+	poll := func(b *box, want ...int) {
+		t.Helper()
+		for _, status := range want {
+			if b.Recording.Version == "" {
+				statuses <- status
+			}
+			if got := fetch(b.http1, "GET https://cdn.test/job"); got != fmt.Sprint(status) {
+				t.Errorf("got %s, want %d of %v", got, status, want)
+			}
+		}
+	}
+	poll(w.frozen(dir, "task", ""), 202, 503, 202, 200)
+	first := w.frozen(dir, "task", "v1")
+	poll(first, 202, 503)
+	first.remove() // as at a pause
+	if len(positions) != 1 {
+		t.Fatalf("the proxy has reported the positions %v", positions)
+	}
+
+	resumed := w.frozenAt(dir, "task", Recording{Version: "v1", Positions: maps.Clone(positions)})
+	poll(resumed, 202, 200, 200)
+
+	// A later recorder replaces the answers. Its last one is an outage, which a replay must not pass off as the server's verdict.
+	poll(w.frozenAt(dir, "task", Recording{Recorder: "later"}), 404, 500)
+	poll(w.frozen(dir, "task", "v2"), 404, 500, 500)
+	w.wantProblem("https://cdn.test/job", serverError(500), api.DownloadMissed)
 }

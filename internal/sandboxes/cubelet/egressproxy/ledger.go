@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+	model "github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // Verdict says what became of a connection or a request.
@@ -23,13 +24,16 @@ const (
 // Entry is a sandbox's traffic with one destination and verdict since the previous report. A connection
 // counts once for each name and verdict of its requests. Its bytes include TLS, and are reported while it is open.
 type Entry struct {
-	Time    time.Time
+	Time    time.Time // of the first event
+	Last    time.Time
 	Name    string     // a valid domain, or empty
 	Address netip.Addr // that the sandbox dialed; invalid in the entries that sum up what exceeds maxEntries
 	Port    uint16
 	Verdict Verdict
 	Reason  string
 	URL     string // of a refused request for a recorded name, without its query
+	// Incident is set if a part of Paddock or of the host's network has failed the traffic.
+	Incident model.IncidentKind
 
 	Connections, Sent, Received int64
 	Secrets                     []string // names
@@ -42,10 +46,11 @@ const (
 
 // outcome identifies an Entry.
 type outcome struct {
-	name    netpolicy.Domain
-	dialed  netip.AddrPort
-	refusal refusal // zero if allowed
-	url     string
+	name     netpolicy.Domain
+	dialed   netip.AddrPort
+	refusal  refusal // zero if allowed
+	url      string
+	incident model.IncidentKind
 }
 
 // ledger collects a sandbox's entries between two reports.
@@ -106,7 +111,7 @@ func (l *ledger) entryLocked(o outcome, withSecrets bool) *Entry {
 	}
 	e := l.entries[o]
 	if e == nil {
-		e = &Entry{Time: time.Now(), Name: string(o.name), Address: o.dialed.Addr(), Port: o.dialed.Port(), Verdict: Allowed, URL: o.url}
+		e = &Entry{Time: time.Now(), Name: string(o.name), Address: o.dialed.Addr(), Port: o.dialed.Port(), Verdict: Allowed, URL: o.url, Incident: o.incident}
 		if o.refusal.verdict != "" {
 			e.Verdict, e.Reason = o.refusal.verdict, o.refusal.reason
 		}
@@ -132,14 +137,15 @@ func (m *meter) noteURL(name netpolicy.Domain, err error, url string) {
 func (m *meter) noteLocked(name netpolicy.Domain, err error, url string, secrets []string) {
 	o := outcome{name: name, dialed: m.latest.dialed, url: url}
 	if err != nil {
-		o.refusal = *refusalOf(err)
+		o.refusal, o.incident = *refusalOf(err), incidentOf(err)
 	}
 	if o != m.latest {
 		m.drainLocked()
 		m.latest = o
 	}
 	e := m.ledger.entryLocked(o, len(secrets) > 0)
-	if !slices.Contains(m.counted, o) {
+	e.Last = time.Now()
+	if !slices.Contains(m.counted, o) || url != "" { // Each refused download counts, because its time matters.
 		e.Connections++
 		m.counted = append(m.counted[:min(len(m.counted), maxOutcomes-1)], o)
 	}

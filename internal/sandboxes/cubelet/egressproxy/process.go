@@ -37,8 +37,9 @@ type command struct {
 }
 
 type reply struct {
-	Error string
-	Log   map[string][]Entry // by sandbox
+	Error     string
+	Log       map[string][]Entry        // by sandbox
+	Positions map[string]map[string]int // by sandbox: the Recording.Positions that have changed
 }
 
 // process is the cubelet's handle on a running proxy.

@@ -2,6 +2,7 @@ package egressproxy
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"sync"
@@ -52,7 +53,9 @@ func (r *resolver) lookup(name netpolicy.Domain) (answer, error) {
 		return cached, nil
 	}
 	a, err, _ := r.pending.Do(string(name), func() (any, error) { return r.query(name) })
-	if err != nil {
+	if errors.Is(err, errNoNameServer) {
+		return answer{}, errNoNameServer
+	} else if err != nil {
 		return answer{}, errLookup
 	}
 	return a.(answer), nil
@@ -66,7 +69,9 @@ func (r *resolver) query(name netpolicy.Domain) (answer, error) {
 	for attempt := 1; attempt < lookupAttempts && err != nil && r.limiter.Allow(); attempt++ {
 		reply, err = dnsproxy.Lookup(r.ctx, r.servers, string(name), dns.TypeA)
 	}
-	if err != nil {
+	if err != nil && !dnsproxy.Responds(r.ctx, r.servers) && r.ctx.Err() == nil {
+		return answer{}, errNoNameServer
+	} else if err != nil {
 		return answer{}, err
 	}
 	a := answer{ips: reply.KeepAddresses(netip.Addr.Is4), expires: time.Now().Add(reply.TTL)}

@@ -21,6 +21,7 @@ const (
 	maxConnections = 2048 // from the sandbox, and as many to servers
 	maxRequests    = 512  // in progress, without WebSockets
 	maxSplices     = 4    // in progress; further data is copied
+	maxGitFetches  = 32   // in progress in a recording; each holds its request in memory
 
 	// One connection's requests can cause many dials, and each takes an entry in the host's conntrack table.
 	dialsPerSecond, dialBurst = 200, 4096
@@ -50,12 +51,12 @@ type sandbox struct {
 	transports transports
 	dials      *rate.Limiter
 
-	clients, servers, requests, splices semaphore
+	clients, servers, requests, splices, gitFetches semaphore
 
 	recording   atomic.Pointer[recordingdir.Dir] // nil until its volume is mounted
-	fetches     sync.Map                         // has a channel for each recording.Key that is being recorded
-	queries     recordedQueries
-	downloading atomic.Int64 // requests for recorded names that are in progress
+	downloading atomic.Int64                     // requests for recorded names that are in progress
+
+	leftUpstream atomic.Bool // a connection through the upstream proxy has ended since the last report
 
 	mu           sync.Mutex
 	leases       map[*lease]struct{}
@@ -83,7 +84,7 @@ func newSandbox(server *server) *sandbox {
 	s := &sandbox{
 		server: server, leases: map[*lease]struct{}{}, http2Servers: map[target]bool{}, dials: rate.NewLimiter(dialsPerSecond, dialBurst),
 		clients: make(semaphore, maxConnections), servers: make(semaphore, maxConnections),
-		requests: make(semaphore, maxRequests), splices: make(semaphore, maxSplices),
+		requests: make(semaphore, maxRequests), splices: make(semaphore, maxSplices), gitFetches: make(semaphore, maxGitFetches),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.transports = newTransports(s)
@@ -123,7 +124,9 @@ func (s *sandbox) useRecording(dir *os.File, next Sandbox) {
 		return
 	}
 	r := next.Recording
-	s.recording.Store(recordingdir.New(dir, recordingdir.Options{Task: next.Policy.Downloads.Task, Writable: r.Version == "", Content: r.Version}))
+	s.recording.Store(recordingdir.New(dir, recordingdir.Options{
+		Task: next.Policy.Downloads.Task, Writable: r.Version == "", Content: r.Version, Recorder: r.Recorder, Positions: r.Positions,
+	}))
 }
 
 // hold calls revoke as soon as the sandbox is removed or its configuration is not valid, unless release

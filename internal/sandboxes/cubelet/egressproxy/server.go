@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
+	model "github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // The proxy starts here and not in a main function, so that tests and benchmarks that embed a cubelet have it too.
@@ -57,8 +58,8 @@ func serveCommands() error {
 		if err := in.Decode(&c); err != nil {
 			return err
 		}
-		r := reply{Log: map[string][]Entry{}}
-		if err := s.execute(c, r.Log); err != nil {
+		r := reply{Log: map[string][]Entry{}, Positions: map[string]map[string]int{}}
+		if err := s.execute(c, r); err != nil {
 			r.Error = err.Error()
 		}
 		if err := out.Encode(r); err != nil {
@@ -67,7 +68,7 @@ func serveCommands() error {
 	}
 }
 
-func (s *server) execute(c command, logs map[string][]Entry) error {
+func (s *server) execute(c command, r reply) error {
 	sb := s.sandboxes[c.ID]
 	switch {
 	case c.Start != nil:
@@ -88,19 +89,30 @@ func (s *server) execute(c command, logs map[string][]Entry) error {
 		return sb.configure(*c.Set)
 	case c.Remove && sb != nil:
 		if sb.downloading.Load() > 0 {
-			logs[c.ID] = []Entry{Interruption()}
+			r.Log[c.ID] = []Entry{entryOf(errCutOff, model.IncidentDownloadFailed)}
 		}
 		sb.close()
-		logs[c.ID] = append(logs[c.ID], sb.ledger.take()...)
+		r.add(c.ID, sb)
 		delete(s.sandboxes, c.ID)
 	case c.Flush:
 		for id, sb := range s.sandboxes {
-			if entries := sb.ledger.take(); len(entries) > 0 {
-				logs[id] = entries
-			}
+			r.add(id, sb)
 		}
+		s.blameUpstream(r.Log)
 	}
 	return nil
+}
+
+// add reports what has happened in a sandbox since the last reply.
+func (r reply) add(id string, sb *sandbox) {
+	if entries := sb.ledger.take(); len(entries) > 0 {
+		r.Log[id] = append(r.Log[id], entries...)
+	}
+	if dir := sb.recording.Load(); dir != nil {
+		if positions := dir.TakePositions(); len(positions) > 0 {
+			r.Positions[id] = positions
+		}
+	}
 }
 
 // start reads what only root may be able to read, and drops its privileges. Secrets and traffic come later.

@@ -40,6 +40,8 @@ type Options struct {
 	Log *slog.Logger `json:"-"`
 	// Record receives a sandbox's new log entries. Calls do not overlap, and the Supervisor's methods wait for them.
 	Record func(id string, entries []Entry) `json:"-"`
+	// Advance receives the Recording.Positions of a sandbox that have changed, in the same way.
+	Advance func(id string, positions map[string]int) `json:"-"`
 }
 
 // Sandbox is what the proxy needs to serve one sandbox.
@@ -61,6 +63,10 @@ type Recording struct {
 	Dir string `json:"-"` // empty until the volume is mounted
 	// Version identifies the volume and its version if it is replayed, and is empty if it is recorded.
 	Version string
+	// Recorder identifies the sandbox that records, in all of its generations.
+	Recorder string
+	// Positions says how many of its recorded answers each request that has several has been given.
+	Positions map[string]int
 }
 
 // Supervisor runs the proxy's process from the first Set until Close.
@@ -194,9 +200,9 @@ func (s *Supervisor) call(ctx context.Context, c command) error {
 	if err != nil {
 		err = fmt.Errorf("the egress proxy failed: %w (%s)", err, s.stop())
 		s.options.Log.WarnContext(ctx, "the egress proxy ended, which closed its connections", slog.String("error", err.Error()))
-		for id, sb := range s.sandboxes.Range {
-			if sb.(Sandbox).Policy.Downloads != nil && s.options.Record != nil {
-				s.options.Record(id.(string), []Entry{Interruption()})
+		for id := range s.sandboxes.Range {
+			if s.options.Record != nil {
+				s.options.Record(id.(string), []Entry{Outage()})
 			}
 		}
 		return err
@@ -204,6 +210,11 @@ func (s *Supervisor) call(ctx context.Context, c command) error {
 	for id, entries := range r.Log {
 		if len(entries) > 0 && s.options.Record != nil {
 			s.options.Record(id, entries)
+		}
+	}
+	for id, positions := range r.Positions {
+		if s.options.Advance != nil {
+			s.options.Advance(id, positions)
 		}
 	}
 	return nil

@@ -84,6 +84,7 @@ func (s *Server) attach(ctx context.Context, stream hostpb.HostService_AttachSer
 		id = cmp.Or(id, m.GetAttached().GetCommandId())
 		if end := m.GetExited(); end != nil {
 			end.Error, exited = limitHit(), true
+			end.IncidentRevision = i.IncidentRevision(ctx)
 		}
 		if err := stream.Send(m); err != nil {
 			return fault.Wrap(fault.Cancelled, err, "attach")

@@ -46,8 +46,8 @@ type changes struct {
 
 // condition is the part of a sandbox that the master compares with its row.
 type condition struct {
-	state                                           hostpb.SandboxState
-	generation, networkRevision, milliCPU, memBytes int64
+	state                                                      hostpb.SandboxState
+	generation, networkRevision, milliCPU, memBytes, incidents int64
 }
 
 func (c *changes) since(cursor string, list func() []*hostpb.Sandbox) *hostpb.ListChangesResponse {
@@ -56,7 +56,9 @@ func (c *changes) since(cursor string, list func() []*hostpb.Sandbox) *hostpb.Li
 	now := make(map[string]condition, len(c.last))
 	for _, m := range list() {
 		id := m.GetSandboxId()
-		now[id] = condition{m.GetState(), m.GetGeneration(), m.GetNetworkRevision(), m.GetResources().GetMilliCpu(), m.GetResources().GetMemBytes()}
+		now[id] = condition{
+			m.GetState(), m.GetGeneration(), m.GetNetworkRevision(), m.GetResources().GetMilliCpu(), m.GetResources().GetMemBytes(), m.GetIncidentRevision(),
+		}
 		if was, known := c.last[id]; !known || was != now[id] {
 			c.log.Add(id)
 		}

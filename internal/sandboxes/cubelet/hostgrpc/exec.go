@@ -76,6 +76,7 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 			// of the command, which then exits with any status.
 			if end := m.GetExited(); end != nil {
 				end.Error = limitHit()
+				end.IncidentRevision = i.IncidentRevision(ctx)
 			}
 			if err := stream.Send(m); err != nil {
 				return fault.Wrap(fault.Cancelled, err, "exec")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -116,8 +117,9 @@ func (s *Server) DeleteSandbox(ctx context.Context, r *hostpb.DeleteSandboxReque
 	if r.GetFence() && sandbox.CheckID(r.GetSandboxId()) == nil {
 		s.c.Fence(r.GetSandboxId(), r.GetReason())
 	}
+	incidents := s.c.LastIncidents(ctx, r.GetSandboxId())
 	existed, err := s.c.Delete(ctx, r.GetSandboxId(), r.GetReason())
-	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: s.c.Usage()}, serve.GRPCError(err)
+	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: s.c.Usage(), Incidents: incidents}, serve.GRPCError(err)
 }
 
 // PauseSandbox saves a sandbox to disk and stops it.
@@ -180,6 +182,12 @@ func (s *Server) ResizeSandbox(ctx context.Context, r *hostpb.ResizeSandboxReque
 func (s *Server) GetEgressLog(ctx context.Context, r *hostpb.GetEgressLogRequest) (*hostpb.GetEgressLogResponse, error) {
 	log, err := s.c.EgressLog(ctx, r.GetSandboxId())
 	return log, serve.GRPCError(err)
+}
+
+// GetIncidents returns what the host has noticed of a sandbox.
+func (s *Server) GetIncidents(ctx context.Context, r *hostpb.GetIncidentsRequest) (*hostpb.GetIncidentsResponse, error) {
+	incidents := s.c.Incidents(ctx, r.GetSandboxId())
+	return &hostpb.GetIncidentsResponse{Incidents: incidents, Now: timestamppb.Now()}, nil
 }
 
 // CreateSnapshot saves a copy of a sandbox's state.

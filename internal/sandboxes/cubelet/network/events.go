@@ -11,10 +11,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/dnsproxy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
-// Event is a new flow that the rules have judged, or a DNS query that was blocked. Connections that go
+// Event is a new flow that the rules have judged, or a DNS query that was blocked or unanswered. Connections that go
 // to the egress proxy cause none.
 type Event struct {
 	Sandbox  netip.Addr
@@ -24,6 +25,8 @@ type Event struct {
 	Blocked  bool
 	// Unreachable is set if allowing the name, or for a flow the address, would not help.
 	Unreachable bool
+	// Unanswered is set for a query that the policy allows, while no name server responds to any query.
+	Unanswered bool
 
 	continued bool // a TCP segment without SYN, as after a resume or an update
 }
@@ -107,6 +110,13 @@ func parsePacket(packet []byte) (e Event, ok bool) {
 func (r *resolver) observeBlocked(name netpolicy.Domain, unreachable bool) {
 	if r.pool.Observe != nil {
 		r.pool.Observe(Event{Sandbox: r.sets.own, Protocol: "dns", Name: name, Blocked: true, Unreachable: unreachable})
+	}
+}
+
+// observeOutage reports a failed lookup, unless the name servers work and only the name's own servers do not.
+func (r *resolver) observeOutage(ctx context.Context, name netpolicy.Domain, servers []netip.Addr) {
+	if r.pool.Observe != nil && !dnsproxy.Responds(ctx, servers) && ctx.Err() == nil {
+		r.pool.Observe(Event{Sandbox: r.sets.own, Protocol: "dns", Name: name, Unanswered: true})
 	}
 }
 

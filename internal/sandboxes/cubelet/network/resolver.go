@@ -236,12 +236,14 @@ func (r *resolver) answer(ctx context.Context, queryName string, qtype uint16) d
 	if policy.Freezes(name) || upstream && !needsAddress(policy, name) {
 		return r.placeholder(name, qtype)
 	}
-	a, err := dnsproxy.Lookup(ctx, r.pool.NameServers(policy), string(name), qtype)
+	servers := r.pool.NameServers(policy)
+	a, err := dnsproxy.Lookup(ctx, servers, string(name), qtype)
 	ips := a.KeepAddresses(func(ip netip.Addr) bool { return r.pool.eligible(policy, name, ip) })
 	switch {
 	case upstream && len(ips) == 0:
 		return r.placeholder(name, qtype)
 	case err != nil:
+		r.observeOutage(ctx, name, servers)
 	case policy.ListsName(name) || len(policy.PortsOf(name)) > 0:
 		err = r.allow(name, ips, a.TTL)
 	case slices.ContainsFunc(a.Aliases(), func(alias string) bool { return policy.Denies(netpolicy.Domain(alias)) }):

@@ -5,9 +5,7 @@
 package recordingdir
 
 import (
-	"crypto/sha256"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"sync"
@@ -19,7 +17,6 @@ import (
 
 // The errors of a Dir, besides recording.ErrDamaged and those of the file system.
 var (
-	ErrNoEntry  = errors.New("the index has no such entry")
 	ErrNoIndex  = errors.New("the task has no index")
 	ErrTooLarge = errors.New("the response or the index exceeds a limit of recordings")
 )
@@ -30,6 +27,10 @@ type Options struct {
 	Writable bool
 	// Content is equal only for directories with the same files that never change. It is empty for others.
 	Content string
+	// Recorder identifies the sandbox that adds entries.
+	Recorder string
+	// Positions continues the replay of an earlier Dir: see TakePositions.
+	Positions map[string]int
 }
 
 // Dir is safe for concurrent use.
@@ -44,24 +45,16 @@ type Dir struct {
 
 	mu    sync.Mutex
 	index *os.File
-	lines map[digest]span // The entries stay on disk, so a large index needs little memory.
+	byKey map[digest]*answers
+	byURL map[digest][]*answers
+	moved map[string]int // the positions that have changed since TakePositions
 	end   int64
 	count int
 }
 
-type digest [16]byte
-
-// span is the place of a line in the index.
-type span struct{ offset, length int32 }
-
-func digestOf(k recording.Key) digest {
-	sum := sha256.Sum256([]byte(k.Method + "\n" + k.URL + "\n" + k.Accept))
-	return digest(sum[:16])
-}
-
 // New takes over dir. It reads nothing before the first call.
 func New(dir *os.File, o Options) *Dir {
-	d := &Dir{Options: o, dir: dir, checks: &sharedChecks, hashing: make(chan struct{}, 2), lines: map[digest]span{}}
+	d := &Dir{Options: o, dir: dir, checks: &sharedChecks, hashing: make(chan struct{}, 2), byKey: map[digest]*answers{}, byURL: map[digest][]*answers{}}
 	if o.Content == "" {
 		d.checks = &checks{}
 	}
@@ -130,52 +123,24 @@ func (d *Dir) readIndex() error {
 		return err
 	}
 	// Other calls wait in ready, so this needs no lock, and Close can interrupt it.
-	if _, err = recording.Scan(index, func(e recording.Entry, _ int64, length int) { d.noteLocked(e.Key.Concealed(), length) }); err != nil || !d.Writable {
+	if _, err = recording.Scan(index, func(e recording.Entry, _ int64, length int) { d.noteLocked(e, length) }); err != nil || !d.Writable {
 		return err
 	}
 	return index.Truncate(d.end) // removes an interrupted write
 }
 
-// noteLocked accounts for the next line of the index. The first entry for a key wins.
-func (d *Dir) noteLocked(k recording.Key, length int) {
-	key := digestOf(k)
-	if _, known := d.lines[key]; !known {
-		d.lines[key] = span{int32(d.end), int32(length)}
-	}
-	d.end += int64(length)
-	d.count++
-}
-
-// Lookup returns the entry for a key, ErrNoEntry or ErrNoIndex.
-func (d *Dir) Lookup(k recording.Key) (recording.Entry, error) {
-	if err := d.ready(); err != nil {
-		return recording.Entry{}, err
-	}
-	d.mu.Lock()
-	at, known := d.lines[digestOf(k.Concealed())]
-	d.mu.Unlock()
-	if !known {
-		return recording.Entry{}, ErrNoEntry
-	}
-	line := make([]byte, at.length)
-	if _, err := io.ReadFull(io.NewSectionReader(d.index, int64(at.offset), int64(at.length)), line); err != nil {
-		return recording.Entry{}, err
-	}
-	return recording.ParseLine(line)
-}
-
-// Add appends an entry whose body, if it has one, is stored. It stores no query, and does nothing if
-// the key has an entry.
+// Add appends an entry whose body, if it has one, is stored. It stores no query.
 func (d *Dir) Add(e recording.Entry) error {
 	if err := d.ready(); err != nil {
 		return err
 	}
 	e = e.WithURLs(recording.Digests(nil).Conceal)
 	e.Key = e.Concealed()
+	e.Recorder = digestOf(d.Recorder).String()[:12]
 	line, ok := e.Line()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, known := d.lines[digestOf(e.Key)]; known {
+	if e.Status == 0 && d.byKey[digestOfKey(e.Key)] != nil { // One note of a refused request is enough.
 		return nil
 	}
 	if !ok || d.count == recording.MaxEntries || d.end+int64(len(line)) > recording.MaxIndexBytes {
@@ -184,6 +149,6 @@ func (d *Dir) Add(e recording.Entry) error {
 	if _, err := d.index.WriteAt(line, d.end); err != nil {
 		return errors.Join(err, d.index.Truncate(d.end))
 	}
-	d.noteLocked(e.Key, len(line))
+	d.noteLocked(e, len(line))
 	return nil
 }

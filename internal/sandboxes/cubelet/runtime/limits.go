@@ -18,6 +18,8 @@ type LimitEvents struct {
 	// LastForkRefusal when a fork was last refused. Both are Unix nanoseconds on the host's clock,
 	// or 0 for never. An age would be off by the time that the reply takes.
 	LastOOM, LastForkRefusal int64
+	// LastDiskFull is when the writable layer last refused a write at its size, in the same form.
+	LastDiskFull int64
 	// Files is how many files had an entry in memory at LastOOM, and FileBytes the size of those
 	// whose contents were in memory too.
 	Files, FileBytes int64

@@ -16,28 +16,34 @@ func addToKeystore(store, der []byte) []byte {
 	if bytes.Contains(store, der) {
 		return nil
 	}
-	alias := fmt.Sprintf("paddock-%.4x", sha256.Sum256(der))
-	if bytes.HasPrefix(store, []byte("\xfe\xed\xfe\xed\x00\x00\x00\x02")) {
-		return addToJKS(store, alias, der)
+	if bytes.HasPrefix(store, []byte(jksMagic)) {
+		return addToJKS(store, der)
 	}
-	return addToPKCS12(store, alias, der)
+	return addToPKCS12(store, aliasOf(der), der)
 }
+
+const jksMagic = "\xfe\xed\xfe\xed\x00\x00\x00\x02" // with the format's version
+
+func aliasOf(der []byte) string { return fmt.Sprintf("paddock-%.4x", sha256.Sum256(der)) }
 
 // addToJKS extends the format of JDKs up to 17: a magic number, a version, the number of entries, the
 // entries and a checksum. The store must have the default password.
-func addToJKS(store []byte, alias string, der []byte) []byte {
+func addToJKS(store []byte, certificates ...[]byte) []byte {
 	const count, header, trustedCertificate = 8, 12, 2
 	end, be := len(store)-sha1.Size, binary.BigEndian
 	if end < header || !bytes.Equal(store[end:], jksChecksum(store[:end])) {
 		return nil
 	}
 	b := slices.Clone(store[:end])
-	be.PutUint32(b[count:], be.Uint32(b[count:])+1)
-	b = be.AppendUint32(b, trustedCertificate)
-	b = append(be.AppendUint16(b, uint16(len(alias))), alias...)
-	b = be.AppendUint64(b, 0) // the creation date
-	b = append(b, "\x00\x05X.509"...)
-	b = append(be.AppendUint32(b, uint32(len(der))), der...)
+	be.PutUint32(b[count:], be.Uint32(b[count:])+uint32(len(certificates)))
+	for _, der := range certificates {
+		alias := aliasOf(der)
+		b = be.AppendUint32(b, trustedCertificate)
+		b = append(be.AppendUint16(b, uint16(len(alias))), alias...)
+		b = be.AppendUint64(b, 0) // the creation date
+		b = append(b, "\x00\x05X.509"...)
+		b = append(be.AppendUint32(b, uint32(len(der))), der...)
+	}
 	return append(b, jksChecksum(b)...)
 }
 

@@ -17,14 +17,19 @@ import (
 )
 
 // shareVariables gets the variables to programs that do not inherit them: those that were already
-// running, and those that sudo or a login starts.
-func (s Sandbox) shareVariables(ctx context.Context, envs map[string]string) {
+// running, and those that sudo or a login starts. The values of envs are paths, and those of settings are not.
+func (s Sandbox) shareVariables(ctx context.Context, envs, settings map[string]string) {
+	quote := func(value string) string { return "'" + strings.ReplaceAll(value, "'", `'\''`) + "'" }
 	var list, profile []byte
 	names := slices.Sorted(maps.Keys(envs))
 	for _, name := range names {
 		list = fmt.Appendf(list, "%s=%s\n", name, envs[name])
-		quoted := "'" + strings.ReplaceAll(envs[name], "'", `'\''`) + "'"
-		profile = fmt.Appendf(profile, "if [ -z \"${%[1]s-}\" ] && [ -r %[2]s ]; then export %[1]s=%[2]s; fi\n", name, quoted)
+		profile = fmt.Appendf(profile, "if [ -z \"${%[1]s-}\" ] && [ -r %[2]s ]; then export %[1]s=%[2]s; fi\n", name, quote(envs[name]))
+	}
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		names = append(names, name)
+		// A template that is committed from the sandbox has this script too, but its sandboxes have no recording.
+		profile = fmt.Appendf(profile, "if [ -z \"${%[1]s-}\" ] && [ -r %[2]s ]; then export %[1]s=%[3]s; fi\n", name, settingsFile, quote(settings[name]))
 	}
 	if s.offer(ctx, envFile, list); s.Build {
 		return

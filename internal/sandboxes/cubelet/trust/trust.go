@@ -31,9 +31,6 @@ const (
 	runDir      = "/run/paddock-ca"
 	buildDir    = "/.paddock/trust"
 	anchorName  = "paddock.crt"
-
-	aptFile    = "/etc/apt/apt.conf.d/99paddock-recording"
-	aptSetting = "Acquire::Check-Valid-Until \"false\";\n"
 )
 
 // systemStores are the distributions' bundles, and the directories from which their tools rebuild them.
@@ -82,8 +79,8 @@ type Sandbox struct {
 	// Build says that the sandbox's files are the base of an image, which a build step may copy or upgrade.
 	// Install then adds to the stores that exist, and keeps its other files in buildDir.
 	Build bool
-	// OldIndexes makes apt accept a signed index that has expired, as that of a recording does after a week.
-	OldIndexes bool
+	// HasRecording says that the sandbox records its downloads, or with Replays that it replays them.
+	HasRecording, Replays bool
 
 	seen map[string]*envdpb.EntryInfo // by path, during one Install; nil for what was missing
 }
@@ -130,12 +127,15 @@ func (s Sandbox) Install(ctx context.Context, text []byte) (envs map[string]stri
 			envs[name] = cmp.Or(envs[overrides[name]], bundle)
 		}
 	}
-	s.extendJava(ctx, certificates)
-	if s.shareVariables(ctx, envs); s.Build {
-		return envs, ctx.Err()
+	hasJava := s.extendJava(ctx, certificates)
+	var settings map[string]string
+	if s.HasRecording {
+		settings = s.prepareRecording(ctx, bundle, hasJava)
 	}
-	if s.OldIndexes && s.exists(ctx, path.Dir(aptFile)) {
-		s.offer(ctx, aptFile, []byte(aptSetting))
+	s.shareVariables(ctx, envs, settings)
+	maps.Copy(envs, settings)
+	if s.Build {
+		return envs, ctx.Err()
 	}
 	s.addHashedNames(ctx, certificates)
 	s.extendChromium(ctx, certificates)
@@ -160,9 +160,11 @@ func (s Sandbox) separateFiles(ctx context.Context, anchor string, certificates 
 	return paths
 }
 
-func (s Sandbox) extendJava(ctx context.Context, certificates []*x509.Certificate) {
+// extendJava reports whether the sandbox has any Java trust store.
+func (s Sandbox) extendJava(ctx context.Context, certificates []*x509.Certificate) (found bool) {
 	for _, name := range s.javaStores(ctx) {
 		store, changed := s.read(ctx, name), false
+		found = found || store != nil
 		for _, c := range certificates {
 			if next := addToKeystore(store, c.Raw); next != nil {
 				store, changed = next, true
@@ -172,6 +174,7 @@ func (s Sandbox) extendJava(ctx context.Context, certificates []*x509.Certificat
 			_ = s.write(ctx, name, store) // it may be read-only, which must not stop other programs
 		}
 	}
+	return found
 }
 
 // extendBundles adds ca to the system's bundles, and returns the path of one that has it.

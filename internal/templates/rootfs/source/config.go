@@ -64,6 +64,8 @@ func readDiffIDs(m map[string]json.RawMessage, l Limits) ([]string, error) {
 	return ids, nil
 }
 
+const maxHealthCheck = 64 << 10 // bytes
+
 // readRuntimeConfig parses the image's execution parameters.
 func readRuntimeConfig(m map[string]json.RawMessage, l Limits) (Config, error) {
 	var c Config
@@ -105,6 +107,12 @@ func readRuntimeConfig(m map[string]json.RawMessage, l Limits) (Config, error) {
 		return c, err
 	}
 	c.Other = otherFields(m)
+	if slices.Contains(c.Other, "Healthcheck") {
+		c.HealthCheck = string(m["Healthcheck"])
+	}
+	if len(c.HealthCheck) > maxHealthCheck {
+		return c, fault.New(fault.ImageConfigRefused, "its Healthcheck has %d bytes, the limit is %d", len(c.HealthCheck), maxHealthCheck)
+	}
 	err = c.readLabels(m, l)
 	return c, err
 }

@@ -108,6 +108,7 @@ type Config struct {
 	ExposedPorts         []string // 80/tcp, sorted
 	Volumes              []string // sorted
 	Devcontainer         string   // the value of DevcontainerLabel
+	HealthCheck          string   // the object Healthcheck in JSON, unless it is missing or turns the check off
 	// Other names the remaining fields that the image sets to a value other than
 	// the default, sorted.
 	Other []string

@@ -20,6 +20,8 @@ from ._sources import to_bytes
 from ._tasks import Backoff
 from ._wire import decode, size_bytes, texts, whole
 
+_DEFAULT_MARKS = {"memory": "default_mem", "disk": "default_disk"}
+
 
 class AsyncClient:
     """A client of one master. Times are seconds, `cpu` is cores, and sizes are strings such as "512Mi" or "4Gi".
@@ -72,6 +74,7 @@ class AsyncClient:
         auto_resume: bool = False,
         idle_pause: float | None = None,
         throwaway: bool = False,
+        default_sizes: Sequence[Literal["memory", "disk"]] = (),
         env: Environment | None = None,
         labels: Mapping[str, str] | None = None,
         ports: Sequence[int] | None = None,
@@ -96,7 +99,8 @@ class AsyncClient:
         `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
         `gpu` is a number of whole NVIDIA cards, and `gpu_types` lists the acceptable models, such as "H100".
-        An option that the template overrides is an error.
+        An option that the template overrides is an error. `default_sizes` names the sizes that are only your program's
+        defaults, and not its user's choice: reaching such a limit is one of the sandbox's `incidents()`.
 
         `record="VOLUME[:TASK]"` stores the sandbox's downloads in a volume, which is created if it is missing, and
         `replay="VOLUME[@VERSION][:TASK]"` answers them from it. Both allow all domains unless `network` or the template says which.
@@ -108,6 +112,8 @@ class AsyncClient:
             raise invalid("a sandbox needs exactly one source", "pass a template, image or snapshot")
         capabilities, args = texts(capabilities), None if args is None else texts(args)
         container = _wire.container(cpu, memory, shm, _wire.gpu(gpu, gpu_types), command, cwd, user, capabilities) | _wire.encode({"args": args})
+        if marks := {_DEFAULT_MARKS[size]: True for size in default_sizes}:
+            container["resources"] = container.get("resources", {}) | marks
         body = {
             "template_id": template,
             "image": image,
@@ -170,6 +176,14 @@ class AsyncClient:
     async def volumes(self) -> list[models.NamedVolume]:
         """Returns the tenant's volumes."""
         return [decode(models.NamedVolume, item) for item in await self._http.pages("/cube/volumes", own="true")]
+
+    async def merge_volume(self, source: str, into: str, task: str, *, replace: bool = False, wait: float = 3600) -> None:
+        """Adds the downloads that one volume has of a task to a recording. With `replace`, the task's earlier ones are dropped.
+
+        Merges into one recording take turns. The server repeats one that fails for a passing reason, for up to `wait` seconds.
+        """
+        body = {"from": source, "into": into, "task": task, "replace": replace, "wait": whole("wait", wait)}
+        await self._http.post("/cube/volume/merge", body, Repeat.ALWAYS, wait=wait)
 
     async def delete_volume(self, name: str) -> None:
         """Deletes a volume and its data."""

@@ -105,6 +105,8 @@ class Result:
     """Why it was killed, if known. It starts with a keyword such as "oom"."""
     gpu_wait: float = 0
     """The seconds, rounded down, for which an idle sandbox has waited for a GPU before the command could start."""
+    incident_revision: int = 0
+    """0 while the sandbox's host has noticed no incident. It changes with each one."""
 
     @property
     def stdout(self) -> str:

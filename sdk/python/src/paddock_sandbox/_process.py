@@ -171,6 +171,7 @@ class AsyncProcess:
             signal=status.get("signal", ""),
             reason=status.get("reason", ""),
             gpu_wait=command.gpu_wait,
+            incident_revision=status.get("incident_revision", 0),
         )
         error: CommandError
         if isinstance(command.error, CommandTimeoutError):

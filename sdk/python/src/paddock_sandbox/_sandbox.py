@@ -174,6 +174,10 @@ class AsyncSandbox:
         """Sends a Linux signal to the command with this process ID and to its children, unless it has ended."""
         await send_signal(self._http, self.id, pid, signal)
 
+    async def incidents(self) -> models.Incidents:
+        """Returns what Paddock or its surroundings did to the sandbox, also after it has ended. It waits for an unreachable host."""
+        return decode(models.Incidents, await self._http.get("/cube/sandbox/incidents", host_outage=True, sandbox_id=self.id, strict="true"))
+
     async def logs(self, *, tail: int | None = None, follow: bool = False) -> AsyncIterator[str]:
         """Yields the lines that the start command has printed, or its last `tail` lines. With `follow`, it continues until the sandbox stops."""
         query = {"sandbox_id": self.id, "tail": whole("tail", tail), "follow": str(follow).lower()}

@@ -72,6 +72,7 @@ class Client:
         auto_resume: bool = False,
         idle_pause: float | None = None,
         throwaway: bool = False,
+        default_sizes: Sequence[Literal["memory", "disk"]] = (),
         env: Environment | None = None,
         labels: Mapping[str, str] | None = None,
         ports: Sequence[int] | None = None,
@@ -96,7 +97,8 @@ class Client:
         `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
         `gpu` is a number of whole NVIDIA cards, and `gpu_types` lists the acceptable models, such as "H100".
-        An option that the template overrides is an error.
+        An option that the template overrides is an error. `default_sizes` names the sizes that are only your program's
+        defaults, and not its user's choice: reaching such a limit is one of the sandbox's `incidents()`.
 
         `record="VOLUME[:TASK]"` stores the sandbox's downloads in a volume, which is created if it is missing, and
         `replay="VOLUME[@VERSION][:TASK]"` answers them from it. Both allow all domains unless `network` or the template says which.
@@ -126,6 +128,7 @@ class Client:
                     auto_resume=auto_resume,
                     idle_pause=idle_pause,
                     throwaway=throwaway,
+                    default_sizes=default_sizes,
                     env=env,
                     labels=labels,
                     ports=ports,
@@ -173,6 +176,13 @@ class Client:
     def volumes(self) -> list[models.NamedVolume]:
         """Returns the tenant's volumes."""
         return call(self._inner.volumes())
+
+    def merge_volume(self, source: str, into: str, task: str, *, replace: bool = False, wait: float = 3600) -> None:
+        """Adds the downloads that one volume has of a task to a recording. With `replace`, the task's earlier ones are dropped.
+
+        Merges into one recording take turns. The server repeats one that fails for a passing reason, for up to `wait` seconds.
+        """
+        call(self._inner.merge_volume(source, into, task, replace=replace, wait=wait))
 
     def delete_volume(self, name: str) -> None:
         """Deletes a volume and its data."""
@@ -436,6 +446,10 @@ class Sandbox:
     def kill(self, pid: int, signal: int = 9) -> None:
         """Sends a Linux signal to the command with this process ID and to its children, unless it has ended."""
         call(self._inner.kill(pid, signal))
+
+    def incidents(self) -> models.Incidents:
+        """Returns what Paddock or its surroundings did to the sandbox, also after it has ended. It waits for an unreachable host."""
+        return call(self._inner.incidents())
 
     def logs(self, *, tail: int | None = None, follow: bool = False) -> Iterator[str]:
         """Yields the lines that the start command has printed, or its last `tail` lines. With `follow`, it continues until the sandbox stops."""

@@ -6,7 +6,7 @@ import shutil
 import time
 import tomllib
 from collections.abc import AsyncIterator, Generator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import cached_property
@@ -39,7 +39,6 @@ from ._evals.templates import Dockerfile
 from ._evals.tree import Tree
 from ._login import read_text
 from ._output import Result, printable
-from ._sandbox import AsyncSandbox
 from ._tasks import background
 
 __all__ = ["PaddockEnvironment"]
@@ -265,7 +264,7 @@ class PaddockEnvironment(BaseEnvironment):
         try:
             if lease:
                 try:
-                    await self._report(lease.box)
+                    await self._report(lease)
                 finally:
                     await lease.end(keep=keep)
                 if keep:
@@ -286,14 +285,17 @@ class PaddockEnvironment(BaseEnvironment):
             self._record.save(self.trial_paths.trial_dir)
             self._record.check()  # Harbor ignores the errors of collect hooks and of downloads, but records this one.
 
-    async def _report(self, box: AsyncSandbox) -> None:
-        """Adds the sandbox, and the connections that its policy has blocked, to the trial's results."""
+    async def _report(self, lease: Lease) -> None:
+        """Adds the sandbox, its incidents and the connections that its policy has blocked to the trial's results."""
+        box = lease.box
         entry: dict[str, Any] = {"environment": self.session_id, "sandbox_id": box.id, "template_id": box.info.template_id}
         entry["blocked_connections"] = None
         entry |= gpu_report(box)
         self._record.sandboxes.append(entry)
+        if not self._tested:
+            await self._conclude(lease)
+        entry |= lease.incidents.report()
         if self._frozen:
-            await self._conclude_downloads(self._frozen, box)
             entry["downloads"] = self._frozen.report(box)
         try:
             blocked, dropped = await asyncio.wait_for(blocked_connections(box), _PROBE_TIME if self._record.failure else None)
@@ -304,39 +306,44 @@ class PaddockEnvironment(BaseEnvironment):
         if blocked:
             self.logger.debug("The network policy of the sandbox %s blocked: %s", box.id, printable(", ".join(map(describe, blocked))))
 
-    async def _conclude_downloads(self, frozen: Frozen, box: AsyncSandbox) -> None:
-        """Fails the trial if its recording is at fault. For a verifier whose tests were not recognized, every miss counts."""
-        if self._tested or self._record.failure:
-            return
+    async def _doubt(self, lease: Lease, *, excuse_agent: bool) -> PaddockError | None:
+        """Returns the trial's error in case it has not passed. A recording excuses no miss, because its solution needed the download."""
         try:
-            await frozen.read_log(box)
+            await lease.incidents.read()
+            doubt = lease.incidents.doubt(excuse_agent=excuse_agent and not (self._frozen and self._frozen.records))
+            if not doubt and self._allowed_names and self._allowed_ports is None:
+                doubt = ports.doubt((await blocked_connections(lease.box))[0], self._allowed_names)
         except PaddockError as error:
-            self._record.fail(error)
+            return error
+        return doubt or self._record.doubt
+
+    async def _conclude(self, lease: Lease) -> None:
+        """Judges a sandbox in which no tests were recognized. If it has given a reward all the same, every miss counts."""
+        if self._record.failure:
+            with suppress(PaddockError, TimeoutError):  # The incidents only help to explain the failure.
+                await asyncio.wait_for(lease.incidents.read(), _PROBE_TIME)
+            return
         files = [file for file in (self.trial_paths.reward_json_path, self.trial_paths.reward_text_path) if file.is_file()]
-        is_latest = self._number == self._record.environments - 1  # Otherwise the reward is that of a separate verifier.
-        self._record.judged |= is_latest and bool(files)
-        if (doubt := frozen.doubt() or self._record.unrecorded) and is_latest and files and not _passed(files[0].read_text(errors="replace")):
-            self._record.fail(doubt)
-        elif frozen.records:
-            self._record.unrecorded = self._record.unrecorded or doubt
+        rewarded = bool(files) and self._number == self._record.environments - 1  # Otherwise the reward is that of a separate verifier.
+        self._record.judged |= rewarded
+        self._record.doubt = await self._doubt(lease, excuse_agent=not rewarded)
+        if self._record.doubt and rewarded and not _passed(files[0].read_text(errors="replace")):
+            self._record.fail(self._record.doubt)
 
     @asynccontextmanager
-    async def _judging_downloads(self, command: str) -> AsyncIterator[None]:
-        """If the command runs the tests, and they fail after a miss, this raises an error before Harbor reads their reward."""
-        if not (frozen := self._frozen) or _TEST_OUTPUT not in command:
+    async def _judging(self, command: str) -> AsyncIterator[None]:
+        """If the command runs the tests, and they fail after an incident, this raises an error before Harbor reads their reward."""
+        if not (lease := self._lease) or _TEST_OUTPUT not in command:
             yield
             return
         container, self._tested = self._container(), False
-        async with self._never_scored():
-            await frozen.begin_tests(container.box)
+        lease.incidents.begin_tests()
         yield
         async with self._never_scored():
-            await frozen.read_log(container.box)
+            doubt = await self._doubt(lease, excuse_agent=True)
             self._tested = self._record.judged = True
-            if doubt := frozen.doubt() or self._record.unrecorded:
-                reward = await container.run(Exec(["sh", "-c", _READ_REWARD], user="root"), _MAX_OUTPUT)
-                if not _passed(reward.stdout):
-                    raise doubt
+            if doubt and not _passed((await container.run(Exec(["sh", "-c", _READ_REWARD], user="root"), _MAX_OUTPUT)).stdout):
+                raise doubt
 
     def _container(self, service: str | None = None) -> Container:
         if not self._containers:
@@ -357,7 +364,7 @@ class PaddockEnvironment(BaseEnvironment):
         self, command: str, cwd: str | None = None, env: dict[str, str] | None = None, timeout_sec: int | None = None, user: str | int | None = None
     ) -> ExecResult:
         cwd, user = cwd or self.task_env_config.workdir, self._resolve_user(user)
-        async with self._judging_downloads(command):
+        async with self._judging(command):
             return await self._run(None, ["bash", "-c", command], cwd, self._merge_env(env), timeout_sec, user)
 
     async def service_exec(
@@ -402,8 +409,6 @@ class PaddockEnvironment(BaseEnvironment):
                 return ExecResult(stderr=str(error), return_code=error.status)
             except ServiceStoppedError as error:
                 return ExecResult(stderr=str(error), return_code=1)
-            if self._allowed_names and self._allowed_ports is None:
-                ports.check((await blocked_connections(container.box))[0], self._allowed_names)
             if result.truncated:
                 raise CommandError("output_lost", f"a command has written more than {_MAX_OUTPUT >> 20} MiB to one stream", "redirect it to a file")
         return ExecResult(stdout=result.stdout or None, stderr=result.stderr or None, return_code=result.exit_code)

@@ -13,6 +13,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Literal, overload
 
+from inspect_ai.event import Event
 from inspect_ai.log import transcript
 from inspect_ai.scorer import Score, value_to_float
 from inspect_ai.util import (
@@ -70,54 +71,68 @@ class _Sample:
 
     def __init__(self, frozen: Frozen | None) -> None:
         self.frozen = frozen
-        self._complete = self._scoring = False
-        self._seen_events = 0
+        self._complete = False
+        self._scorers: str | None = None  # the ID of their span, once it has begun
         self.client: AsyncClient = connect()
         self.lease: Lease | None = None
         self.failure: PaddockError | None = None  # It is kept, because a solver or a scorer may catch it.
         self.live.add(self)
+        transcript()._subscribe(self._notice)  # Inspect announces its scorers only there, and skips the cleanup if it keeps sandboxes.
 
-    async def before_command(self, box: AsyncSandbox) -> None:
-        """Tells the recording when a scorer runs its first command. Inspect announces that only in the transcript."""
-        if self.frozen and not self._scoring:
-            events = transcript().events[self._seen_events :]
-            self._seen_events += len(events)
-            self._scoring = any(event.event == "span_begin" and event.name == "scorers" for event in events)
-            if self._scoring:
-                await self.frozen.begin_tests(box)
-
-    async def _judge_downloads(self, frozen: Frozen, box: AsyncSandbox) -> None:
-        """Fails the sample if its recording is at fault, or if a miss may be why it has not got full scores."""
-        try:
-            await (frozen.read_log(box) if self._scoring else frozen.begin_tests(box))
-        except PaddockError as error:
-            self.failure = error
+    def _notice(self, event: Event) -> None:
+        if not self.lease:
             return
-        scores = _scores()
-        if not scores or any(not value_to_float()(score.value) >= 1 for score in scores):
-            self.failure = frozen.doubt()
-        self._complete = bool(scores) and not self.failure
+        if event.event == "span_begin" and event.name == "scorers":
+            self._scorers = event.id
+            self.lease.incidents.begin_tests()
+        elif event.event == "span_end" and event.id == self._scorers:
+            self._judge(self.lease)
 
-    async def conclude(self, box: AsyncSandbox) -> None:
-        """Adds the blocked connections to the transcript. If Paddock has failed the sample, it voids the scores and raises that failure."""
-        blocked, out_of_time = None, _out_of_time()
+    async def run(self, container: Container, command: Exec, max_output: int) -> Result:
+        """Runs a command, and keeps the incidents current, because `_notice` cannot wait for them."""
+        incidents = self.lease.incidents if self.lease else None
         try:
-            if out_of_time and isinstance(self.client._http, WatchedTransport):
+            result = await container.run(command, max_output)
+        except (CommandTimeoutError, NotStartedError, ServiceStoppedError):
+            if incidents:
+                await incidents.read()
+            raise
+        if incidents:
+            await incidents.follow(result)
+        return result
+
+    def _judge(self, lease: Lease) -> None:
+        """Voids the scores if Paddock has failed the sample, or if an incident may be why they are not full."""
+        try:
+            if _out_of_time() and isinstance(self.client._http, WatchedTransport):
                 self.client._http.check_timeout()
+        except PaddockError as error:
+            self.failure = self.failure or error
+        scores = _scores()
+        doubt = lease.incidents.doubt(excuse_agent=not (self.frozen and self.frozen.records))  # A recording's solution needed what it missed.
+        if doubt and not self.failure and not (scores and all(value_to_float()(score.value) >= 1 for score in scores)):
+            self.failure = doubt
+        self._complete = bool(scores) and not self.failure
+        if self.failure:
+            for score in scores:  # Inspect's metrics also count the scores of a sample with an error, unless they are NaN.
+                score.value, score.explanation = math.nan, str(self.failure)
+
+    async def conclude(self, lease: Lease) -> None:
+        """Adds the incidents and the blocked connections to the transcript. If Paddock has failed the sample, it raises that failure."""
+        box, blocked = lease.box, None
+        try:
+            await asyncio.wait_for(lease.incidents.read(), _PROBE_TIME)
             blocked, _ = await asyncio.wait_for(blocked_connections(box), _PROBE_TIME)
-        except (TimeoutError, PaddockError) as error:
-            if out_of_time and not self.failure:
+        except (TimeoutError, PaddockError) as error:  # The end of each command has already told whether there were incidents.
+            if _out_of_time() and not self.failure:
                 self.failure = error if isinstance(error, PaddockError) else unavailable("the sample ran out of time while Paddock did not answer")
+        self._judge(lease)
         report: dict[str, Any] = {"sandbox_id": box.id, "template_id": box.info.template_id, "blocked_connections": blocked}
-        report |= gpu_report(box)
+        report |= gpu_report(box) | lease.incidents.report()
         if self.frozen:
-            if not self.failure:
-                await self._judge_downloads(self.frozen, box)
             report["downloads"] = self.frozen.report(box)
         transcript().info(report, source="paddock")
         if self.failure:
-            for score in _scores():  # Inspect's metrics also count the scores of a sample with an error, unless they are NaN.
-                score.value = math.nan
             raise self.failure
 
     async def end(self, keep: bool = False) -> None:
@@ -290,8 +305,8 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
     ) -> None:
         environment = next(iter(environments.values())).as_type(cls)
         try:
-            if not interrupted:
-                await environment._sample.conclude(environment._container.box)
+            if not interrupted and environment._sample.lease:
+                await environment._sample.conclude(environment._sample.lease)
         finally:
             await environment._sample.end()
 
@@ -315,8 +330,7 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
         if self._sample.failure:
             raise self._sample.failure
         try:
-            await self._sample.before_command(self._container.box)
-            return await self._container.run(command, max_output)
+            return await self._sample.run(self._container, command, max_output)
         except CommandTimeoutError as error:
             output = error.result.stdout + error.result.stderr
             raise SandboxTimeoutError(f"Command timed out after {command.timeout} seconds", output or None, reason="command") from error

@@ -264,6 +264,9 @@ class ExecExit:
     """0 if there was no signal or its number is unknown. """
     reason: str = ""
     """Why it was killed, if known; starts with a keyword such as "oom". """
+    incident_revision: int = 0
+    """0 while the sandbox's host has noticed no incident, and changes with each one. A caller that follows the incidents need only read
+    them when it does. """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -303,6 +306,55 @@ class GPUSpec:
     types: list[str] = field(default_factory=list)
     """The acceptable models, such as "H100" or "A100-80GB"; empty means any. A card has a type if its name has all words of that type,
     in any case. """
+
+
+@dataclass(frozen=True, kw_only=True)
+class HealthCheck:
+    """An image's HEALTHCHECK, with Docker's defaults filled in."""
+
+    command: list[str] = field(default_factory=list)
+    """The program and its arguments. """
+    interval_ms: int = 0
+    """The time between two attempts. """
+    timeout_ms: int = 0
+    """The timeout of one attempt. """
+    start_period_ms: int = 0
+    """The time from the start in which failures do not count. """
+    start_interval_ms: int = 0
+    """The time between two attempts in that period. """
+    retries: int = 0
+    """The number of failures after which the container is unhealthy. """
+
+
+@dataclass(frozen=True, kw_only=True)
+class Incident:
+    """Something that Paddock or its surroundings did to a sandbox, once or several times."""
+
+    kind: str = ""
+    """crash, host_lost, host_disk_full, egress_proxy, resolver, upstream_proxy, memory_limit, disk_limit, process_limit, download_missed
+    or download_failed. Later releases may add values. """
+    subject: str = ""
+    """The destination or the URL, if the incident concerns one. """
+    detail: str = ""
+    """What happened. """
+    count: int = 0
+    """How often it happened, at least. """
+    first_at: str = ""
+    """When it first happened or was noticed. """
+    last_at: str = ""
+    """When it last did. """
+
+
+@dataclass(frozen=True, kw_only=True)
+class Incidents:
+    """Contains the incidents of a sandbox."""
+
+    incidents: list[Incident] = field(default_factory=list)
+    """In the order in which they became known. """
+    incomplete: str = ""
+    """Why the list may lack incidents; empty if it is complete. """
+    now: str = ""
+    """When the list was read, by the clock of the sandbox's host. """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -466,6 +518,9 @@ class NamedVolumeMount:
     """Mounts a stored version, which never changes. Any number of sandboxes can do so, on any host, and none of them holds the volume. """
     version: str | None = None
     """Selects the version of a read-only mount; empty means the latest state. In a response it is the version that the sandbox sees. """
+    size_bytes: int | None = None
+    """Creates a missing volume of this size together with the sandbox. A create that waits for quota then holds none of it, and one that
+    fails leaves no volume. """
     downloads: Downloads | None = None
     """Makes the volume a recording of the sandbox's downloads, which the sandbox itself cannot see. A writable mount records, and a
     read-only mount replays. A sandbox has at most one recording. """
@@ -807,6 +862,8 @@ class SandboxInfo:
     """Set while a paused sandbox is only in the object store, because its host needed the disk space. """
     idle_pause_ms: int = 0
     """The value from its create, or 0 if it has no idle pause. """
+    throwaway: bool = False
+    """Set if its files need not last, so that a crash ends it. """
     idle: bool = False
     """Set from the start of an idle pause until the sandbox runs again. Any use wakes it, and its timeout keeps running. """
     named_volumes: list[NamedVolumeMount] = field(default_factory=list)
@@ -928,7 +985,7 @@ class Template:
     resources: TemplateResources | None = None
     """The size of each of its sandboxes. """
     image_config: TemplateImage | None = None
-    """Its image's accounts; only with include_request. """
+    """Its image's accounts and health check; only with include_request. """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -941,6 +998,8 @@ class TemplateImage:
     """Up to 500 uids by name; only if a build made the image. """
     devcontainer_metadata: str = ""
     """The label devcontainer.metadata. """
+    health_check: HealthCheck | None = None
+    """The HEALTHCHECK of a converted image, which sandboxes do not run. That of a Dockerfile becomes the template's probe instead. """
 
 
 @dataclass(frozen=True, kw_only=True)

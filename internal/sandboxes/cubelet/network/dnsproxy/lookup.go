@@ -78,6 +78,16 @@ func Lookup(ctx context.Context, servers []netip.Addr, name string, qtype uint16
 	return Answer{}, fmt.Errorf("look up %s: %w", name, err)
 }
 
+// Responds reports whether any of the servers responds to a query for the root, which depends on no domain's own servers.
+func Responds(ctx context.Context, servers []netip.Addr) bool {
+	for _, server := range servers {
+		if reply, _ := exchange(ctx, "udp", server, ".", dns.TypeNS); reply != nil { // Any reply will do.
+			return true
+		}
+	}
+	return false
+}
+
 func exchange(ctx context.Context, transport string, server netip.Addr, name string, qtype uint16) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()

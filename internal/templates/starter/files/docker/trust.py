@@ -25,6 +25,7 @@ BUNDLES = [
 ]
 ANCHORS = ["/run/paddock-ca/paddock.crt", "/usr/local/share/ca-certificates/paddock.crt"]
 ROOTS = f"{MOUNT}/roots.pem"
+SETTINGS, JAVA_STORE = "/.paddock/trust/settings", "/.paddock/trust/cacerts"  # only with a recording
 HOOK = Path("/etc/ca-certificates/update.d/paddock-trust")
 HOOK_SCRIPT = f"""#!/bin/sh
 [ -r {MOUNT}/ca.pem ] || exit 0
@@ -90,6 +91,10 @@ def variables(process: dict[str, Any]) -> dict[str, str | None]:
 def add_variables(process: dict[str, Any]) -> None:
     default, copies = json.loads((state / "paths").read_bytes())
     added = {name: default if path is None else copies.get(path, path) for name, path in variables(process).items()}
+    own = dict(entry.partition("=")[::2] for entry in process.get("env") or [])
+    for line in read(SETTINGS).decode().replace(JAVA_STORE, f"{MOUNT}/cacerts").splitlines():
+        name, _, value = line.partition("=")
+        added[name] = f"{value} {own[name]}" if name == "JAVA_TOOL_OPTIONS" and name in own else value
     others = [entry for entry in process.get("env") or [] if entry.partition("=")[0] not in added]
     process["env"] = others + [f"{name}={path}" for name, path in added.items()]
 
@@ -142,6 +147,7 @@ def prepare(bundle: Path) -> None:
     found = {name: text for name, text in [*mounted.items(), *own.items()] if text}
     system = next((name for name in found if name in BUNDLES), "")
     share("ca.pem", addition)
+    share("cacerts", read(JAVA_STORE))
     share("roots.pem", (found.get(system) or read(BUNDLES[0])) + addition)
     copies = {name: share(f"{i}.pem", found[name] + addition) for i, name in enumerate(found) if name not in extended}
     save(state / "paths", [system if system in extended else ROOTS, copies])

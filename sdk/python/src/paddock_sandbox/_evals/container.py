@@ -1,8 +1,6 @@
 """Commands and files of one of a task's containers."""
 
-import asyncio
 import codecs
-import math
 import os
 import posixpath
 from abc import ABC, abstractmethod
@@ -14,7 +12,7 @@ from pathlib import Path
 from typing import Literal
 
 from .. import _transfer
-from .._errors import CapacityError, CommandError, PaddockError
+from .._errors import CommandError, PaddockError
 from .._http import Json
 from .._output import Result
 from .._process import AsyncProcess, feed
@@ -24,8 +22,6 @@ from .downloads import Room
 
 Listener = Callable[[str, Literal["stdout", "stderr"]], Awaitable[None]]
 
-_FULL = 0.98  # A file system refuses writes before all of its bytes are used.
-_SAMPLE_INTERVAL = 3  # A program that fills the disk may clean up before it ends, so the disk is also measured meanwhile.
 _TOUCH = 'if [ -d "$1" ]; then set -- "$1/$2" "$2" "$3"; fi; touch -c -d "@$3" "$1"'
 
 
@@ -52,36 +48,20 @@ class NotStartedError(Exception):
 
 
 class Container(ABC):
-    """`own_limit` says that the sandbox's memory is what the task asked for, so that running out of it is part of the task.
-
-    `own_disk` says the same of its disk. The task may then fill it during a command, but the harness cannot work if it stays full.
-    """
-
-    def __init__(self, box: AsyncSandbox, own_limit: bool, own_disk: bool = False) -> None:
-        self.box, self._own_limit, self._own_disk = box, own_limit, own_disk
-        self._disk_peak = 0.0  # the largest share of the disk that was seen in use
+    def __init__(self, box: AsyncSandbox) -> None:
+        self.box = box
 
     async def run(self, command: Exec, max_output: int, listener: Listener | None = None) -> Result:
         """Kills the command at its timeout, or if the call is cancelled."""
         async with self._start(command) as process:
             feeder = None if command.stdin is None else background(feed(process, command.stdin))
-            sampler = background(self._sample_disk())
             try:
                 result = await (_follow(process, max_output, listener) if listener else process.wait(max_output=max_output))
             finally:
-                sampler.cancel()
                 if feeder and not feeder.cancel() and not feeder.cancelled() and (failure := feeder.result()):
                     raise failure
-        if result.reason.startswith("pids"):
-            raise CapacityError("no_capacity", f"sandbox {self.box.id} has reached its limit of processes", "give the task more memory")
-        usage = await self.usage()  # A command reports only the kills while it runs, and not those of a server between commands.
-        if not self._own_limit and (result.reason.startswith("oom") or usage.get("oom_kills")):
-            raise CapacityError(
-                "no_capacity", f"sandbox {self.box.id} ran out of memory, at a limit that is not the task's", "give the task more memory"
-            )
-        if _disk_share(usage) >= _FULL or (not self._own_disk and self._had_full_disk(result)):
-            message = f"sandbox {self.box.id} has filled its disk of {self.box.info.disk_bytes >> 20} MiB, which Docker would not have limited"
-            raise CapacityError("sandbox_disk_full", message, "give the task more storage")
+        if result.signal:  # The end of a sandbox also kills its commands, and that must not pass for a result.
+            await self.usage()
         return await self._check(result)
 
     async def _launch(self, command: Exec) -> AsyncProcess:
@@ -100,18 +80,7 @@ class Container(ABC):
         """Measures the sandbox. This waits through an outage, and fails if the sandbox is gone."""
         answer = await self.box._http.get("/cube/sandbox/metrics", host_outage=True, sandbox_id=self.box.id)
         usage: Json = next(iter(answer.get("data") or ()), {})
-        self._disk_peak = max(self._disk_peak, _disk_share(usage))
         return usage
-
-    def _had_full_disk(self, result: Result) -> bool:
-        refused_write = any(b"No space left on device" in output for output in (result.stdout_bytes, result.stderr_bytes))
-        return self._disk_peak >= (0.5 if refused_write else _FULL)  # The message alone could be about another file system.
-
-    async def _sample_disk(self) -> None:
-        while True:
-            await asyncio.sleep(_SAMPLE_INTERVAL)
-            with suppress(PaddockError):
-                await self.usage()
 
     async def _put(self, source: Path, target: str) -> None:
         """Copies into the sandbox itself. Like `docker cp`, it keeps the modification time of a single file too."""
@@ -146,10 +115,6 @@ class Container(ABC):
     @abstractmethod
     async def download(self, source: str, target: Path, room: Room) -> None:
         """Copies a file, or the content of a directory. It fails with "object_too_large" if that exceeds the room."""
-
-
-def _disk_share(usage: Json) -> float:
-    return float(usage.get("disk_bytes", 0) / (usage.get("disk_limit_bytes") or math.inf))
 
 
 def absolute(path: str) -> str:

@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from typing import Literal
 
 from .. import models
 from .._client import AsyncClient
@@ -14,6 +15,7 @@ from .._sandbox import AsyncSandbox
 from .._tasks import background, log
 from . import progress
 from .gpus import GPUs
+from .incidents import Incidents
 from .outages import WatchedTransport
 
 GIB = 1024
@@ -92,7 +94,7 @@ class Lease:
 
     def __init__(self, box: AsyncSandbox, is_trial: bool) -> None:
         Lease.running += is_trial
-        self._is_trial = is_trial
+        self._is_trial, self.incidents = is_trial, Incidents(box)
         self.box, self._renewal = box, background(self._renew())
 
     @classmethod
@@ -114,8 +116,11 @@ class Lease:
         driver: str | None = None,
         volumes: Sequence[models.NamedVolumeMount] | None = None,
         gpus: GPUs | None = None,
+        stated: Size | None = None,
     ) -> "Lease":
-        """A sandbox that `builds` a template has that name."""
+        """A sandbox that `builds` a template has that name. Of its sizes, only those that the task has `stated` are no defaults."""
+        default_sizes: list[Literal["memory", "disk"]] = [] if stated and stated.stated_memory else ["memory"]
+        default_sizes += [] if stated and stated.stated_disk else ["disk"]
         wanted = f"a sandbox of the template {template} with {cpu:g} CPUs, {memory} MiB of memory and {disk} MiB of disk"
         wanted += f", and {gpus.count} GPUs" if gpus else ""
         progress.current().wait_for(wanted)
@@ -131,6 +136,7 @@ class Lease:
                 shm=shm,
                 timeout=_TIMEOUT,
                 throwaway=True,
+                default_sizes=default_sizes,
                 gpu=gpus.count if gpus else None,
                 gpu_types=gpus.types if gpus else None,
                 idle_pause=(gpus and gpus.idle_pause) or math.inf,

@@ -24,11 +24,12 @@ def _is_address(host: str) -> bool:
     return True
 
 
-def check(blocked: Iterable[Json], allowed_names: Iterable[str]) -> None:
-    """Raises an error for a blocked connection that would have worked under Docker, because its loss could decide the score."""
+def doubt(blocked: Iterable[Json], allowed_names: Iterable[str]) -> InvalidError | None:
+    """Returns an error for a blocked connection that the task's own policy allows, because its loss could decide the score."""
     for connection in blocked:
         name, port = connection["name"], connection["port"]
         is_web_port = connection["protocol"] == "tcp" and port not in (*ALWAYS_OPEN, *_NOT_FOR_THE_WEB)
         if is_web_port and any(fnmatchcase(name, allowed.lower().rstrip(".")) for allowed in allowed_names):
             message = f"the task connected to port {port} of {name}, but an allowed name opens only ports 80 and 443"
-            raise InvalidError("unsupported", message, f"pass --ek allowed_ports={port}, or --ek allowed_ports=443 to keep the port closed")
+            return InvalidError("unsupported", message, f"pass --ek allowed_ports={port}, or --ek allowed_ports=443 to keep the port closed")
+    return None

@@ -30,8 +30,8 @@ class Record:
         self.sandboxes: list[Json] = []
         self.download_limit = 0
         self.environments = 0
-        self.unrecorded: PaddockError | None = None
-        """What an earlier sandbox of a recording trial could not download. It becomes the failure unless the tests pass."""
+        self.doubt: PaddockError | None = None
+        """How Paddock has disturbed an earlier sandbox of the trial. It becomes the failure unless the tests pass."""
         self.judged = False
         """Whether any tests of the trial have run."""
         self._unmerged: list[Frozen] = []

@@ -32,7 +32,7 @@ class ServiceStoppedError(Exception):
 
 class Service(Container):
     def __init__(self, box: AsyncSandbox, container: str) -> None:
-        super().__init__(box, own_limit=False)
+        super().__init__(box)
         self.container = container
 
     @asynccontextmanager

@@ -11,7 +11,7 @@ from .._client import AsyncClient
 from .._errors import PaddockError
 from .._http import Json, Repeat
 from .._process import AsyncProcess
-from . import progress, templates
+from . import health, progress, templates
 from .container import Container, Exec, NotStartedError, absolute
 from .downloads import Room
 from .lease import GIB, Lease, Size
@@ -66,6 +66,7 @@ async def start(
         template = await templates.of_dockerfile(
             source, memory=f"{max(size.memory, 2 * GIB)}Mi", disk=f"{max(size.disk, 8 * GIB)}Mi", rebuild=rebuild, task=task
         )
+    check = await health.check_of(client, template) if isinstance(source, str) else None  # A build makes a probe of it.
     planned = await _plan(client, template, args)
     lease = await Lease.create(
         client,
@@ -82,10 +83,13 @@ async def start(
         driver=size.defaults.driver,
         volumes=volumes,
         gpus=size.gpus,
+        stated=size,
     )
-    container = Single(lease.box, size.stated_memory is not None, size.stated_disk is not None)
+    container = Single(lease.box)
     try:
-        if " ".join(planned.get("command") or ()) not in _IDLE_COMMANDS:
+        if check:
+            await health.wait(container, check)
+        elif " ".join(planned.get("command") or ()) not in _IDLE_COMMANDS:
             await _give_head_start(container)
     except BaseException:
         await lease.end()

@@ -5,6 +5,7 @@ import { TemplateLink } from '../../templates/TemplateLink';
 import { Durability } from '../Durability';
 import { Labels, RunLink, runOf } from '../Labels';
 import { hasEnded, isPaused, isRunning, type Sandbox } from '../sandbox';
+import { IncidentsCard } from './IncidentsCard';
 import { TimersCard } from './TimersCard';
 import { UsageCharts } from './UsageCharts';
 import type { UsageQuery } from './useUsage';
@@ -28,6 +29,7 @@ export function OverviewTab({ sandbox, usage }: { sandbox: Sandbox; usage: Usage
   const { host_id: host, labels = {} } = sandbox;
   return (
     <>
+      <IncidentsCard id={sandbox.sandbox_id} />
       <div className="columns">
         <Card title="Details">
           <Facts
