@@ -117,7 +117,8 @@ everyday)
 	;;
 downloads)
 	"$0" run
-	from_conda package-managers "python=$(python_version)" pip uv nodejs=$NODE_VERSION rust bun huggingface_hub openjdk
+	from_conda package-managers "python=$(python_version)" pip uv nodejs=$NODE_VERSION rust huggingface_hub openjdk
+	from_conda bun bun # It needs other libraries than Node does.
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh"
 	exit

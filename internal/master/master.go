@@ -310,7 +310,7 @@ func New(d Deps) (m *Master, err error) {
 	m.builds = &builds.Service{
 		DB: m.db, Failpoint: failpoint, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access,
 	}
-	m.merges = &merges.Service{DB: m.db, Hosts: m.hostConns, Create: m.create, Lifecycle: m.lifecycle}
+	m.merges = &merges.Service{DB: m.db, Hosts: m.hostConns, Create: m.create}
 	m.overview = overview.Service{DB: m.db, HostStaleAfter: c.Master.HostStaleAfter}
 	m.gc = templates.NewCollector(templates.CollectorConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,

@@ -47,17 +47,21 @@ func newToolbox(t *testing.T, internet *rig.Internet) toolbox {
 	if err != nil {
 		t.Fatal(err)
 	}
+	bun, err := filepath.EvalSymlinks(service.Tool("bun"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	goRoot, err := exec.CommandContext(t.Context(), "go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	goDir := strings.TrimSpace(string(goRoot))
-	c := cluster.Start(t, cluster.Options{Env: append(internet.Env, "PADDOCK_HOST_MOUNTS="+tools+":ro,"+goDir+":ro")})
-	image, config := c.Registry+"/tools:latest", v1.Config{Env: []string{"PATH=" + tools + "/bin:/goroot/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
+	c := cluster.Start(t, cluster.Options{Env: append(internet.Env, "PADDOCK_HOST_MOUNTS="+tools+":ro,"+bun+":ro,"+goDir+":ro")})
+	image, config := c.Registry+"/tools:latest", v1.Config{Env: []string{"PATH=" + tools + "/bin:/bun/bin:/goroot/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
 	c.Check(ociimage.Push(t.Context(), image, ociimage.File(service.Downloaded(t, "harness-image.sh")), gzip.NoCompression, config))
 	c.AddTemplate("tools", image)
 	c.Must("volume", "create", "recording", "--size", "32Mi")
-	return toolbox{c, []string{"--mount", tools + ":" + tools + ":ro", "--mount", goDir + ":/goroot:ro"}}
+	return toolbox{c, []string{"--mount", tools + ":" + tools + ":ro", "--mount", bun + ":/bun:ro", "--mount", goDir + ":/goroot:ro"}}
 }
 
 func (c toolbox) create(flags ...string) string {

@@ -148,5 +148,6 @@ var refusedTasks = map[string]task{
 	"unstated-memory": {
 		instruction: "ran out of memory",
 		solution:    "python3 -c 'b\"x\" * (3 << 30)'",
+		check:       "false",
 	},
 }

@@ -36,7 +36,7 @@ func TestIncidents(t *testing.T) {
 	world := incidents.New(t, "40G")
 	images := map[string]string{"tasks": service.Downloaded(t, "harness-image.sh")}
 	// Nine sandboxes run at once, and most of them only wait.
-	c, env := rig.StartIn(t, world.Dir, images, append(world.Env, "PADDOCK_CPU_OVERCOMMIT=10", "PADDOCK_MEM_OVERCOMMIT=4")...)
+	c, env := rig.StartIn(t, world.Dir, images, append(world.Env, "PADDOCK_CPU_OVERCOMMIT=10", "PADDOCK_MEM_OVERCOMMIT=3")...)
 	world.Cluster = c
 	env = append(env, service.PythonSDK(t), "PADDOCK_EVAL_DEFAULT_CPUS=0.5", "PADDOCK_EVAL_DEFAULT_MEMORY_MB=256", "PADDOCK_EVAL_DEFAULT_STORAGE_MB=128")
 	d := disturbed{backend{server{c, rig.Registry + "/tasks:latest"}, images, env}, world}

@@ -90,5 +90,11 @@ func TestAMergeIsRepeated(t *testing.T) {
 	if err := merge.Wait(); err != nil {
 		t.Fatalf("%v: %s", err, &stderr)
 	}
+	// This stands for the sandbox of a further merge whose master has died. It must not hide the first one from a replay.
+	w.create("--volume", "all:/all", "--label", "paddock.merge=true")
 	w.Must("sandbox", "run", "base", "--replay", "all", "--", "sh", "-c", rig.Download)
+
+	if r := w.Try("volume", "merge", "--replace", "part", "all", "misspelled"); !strings.Contains(r.Stderr, "but it has default") {
+		t.Errorf("the merge of a task that the volume lacks: %+v", r)
+	}
 }

@@ -19,7 +19,7 @@ import (
 // longMerge is the time after which a server that is stopping says what it waits for.
 const longMerge = 30 * time.Second
 
-// trial is what a server still owes a container that its clients have used: a look at its incidents, and the merge of its downloads.
+// trial reads the incidents of a container that this server's clients have used, and merges its downloads.
 // The server cannot tell an agent's turn from the tests, nor a pass from a failure, so every incident counts.
 type trial struct {
 	c    *container
@@ -34,7 +34,7 @@ type trial struct {
 	concluded sync.Once
 }
 
-// beginTrial makes the server answer for a container's results.
+// beginTrial makes the server report the incidents of a container.
 func (s *Server) beginTrial(c *container, part string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

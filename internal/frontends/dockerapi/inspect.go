@@ -53,6 +53,8 @@ func (s *Server) inspectContainer(w http.ResponseWriter, r request) error {
 	if c.failed() == nil {
 		if state, err = c.refresh(r.Context()); err != nil {
 			c.failIfAbandoned(r)
+		} else if !state.Running && state.Exits > 0 { // Some clients take the exit status from here.
+			c.trial().check(patience)
 		}
 	}
 	if c.failed() != nil {

@@ -316,3 +316,11 @@ func (svc *Service) CreateHelper(ctx context.Context, req client.SandboxCreateRe
 	svc.observeCreate(start, err)
 	return s, err
 }
+
+// RemoveHelper deletes a sandbox of CreateHelper, and waits until its volumes are free.
+func (svc *Service) RemoveHelper(ctx context.Context, id sandbox.ID) error {
+	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return svc.Lifecycle.DeleteTx(ctx, tx, id) }); err != nil {
+		return err
+	}
+	return svc.Lifecycle.ConfirmRemoval(ctx, id)
+}

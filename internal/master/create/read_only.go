@@ -69,10 +69,17 @@ func (svc *Service) storeVersion(ctx context.Context, owner, name string) error 
 		return nil
 	}
 	return svc.Copies.WithLock(ctx, volumes.MergeLock(owner, name), func(ctx context.Context) error {
-		if v, stored := resolve(ctx); !stored && !v.Merging {
-			return svc.Copies.StoreVersion(ctx, v.Volume)
+		v, stored := resolve(ctx)
+		if v.Merging { // A merge would have this lock, so its master has died.
+			if err := svc.RemoveHelper(ctx, v.Volume.Holder); err != nil {
+				return err
+			}
+			v, stored = resolve(ctx)
 		}
-		return nil
+		if stored || v.Merging {
+			return nil
+		}
+		return svc.Copies.StoreVersion(ctx, v.Volume)
 	})
 }
 

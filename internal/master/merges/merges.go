@@ -20,7 +20,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/create"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
@@ -45,8 +44,8 @@ const (
 	maxMessage = 500 // bytes of the guest's output
 )
 
-// passing are the faults after which a merge is repeated.
-var passing = []*fault.Code{
+// temporary are the faults after which a merge is repeated.
+var temporary = []*fault.Code{
 	fault.VolumeInUse, fault.QuotaExceeded, fault.NoCapacity, fault.InsufficientCapacity, fault.NoHost, fault.QueueFull, fault.HostBusy,
 	fault.HostUnreachable, fault.GuestUnreachable, fault.PeerUnavailable, fault.StoreUnavailable, fault.DeadlineExceeded,
 	fault.RuntimeFailed, fault.DiskFull, fault.SandboxGone, fault.SandboxNotFound, fault.SandboxNotReady, fault.TooManyRequests,
@@ -54,10 +53,9 @@ var passing = []*fault.Code{
 
 // Service serves the route for merges.
 type Service struct {
-	DB        *masterdb.DB
-	Hosts     *hostconn.Pool
-	Create    *create.Service
-	Lifecycle *lifecycle.Service
+	DB     *masterdb.DB
+	Hosts  *hostconn.Pool
+	Create *create.Service
 }
 
 // Routes returns the route for merges.
@@ -99,7 +97,7 @@ func (svc *Service) mergeInTurn(ctx context.Context, req client.VolumeMergeReque
 		if !locked && err == nil {
 			delays, err = turns, fault.New(fault.VolumeInUse, "other merges into volume %s have had their turn all the time", req.Into)
 		}
-		if err == nil || !slices.Contains(passing, fault.Of(err)) || time.Now().After(deadline) || delays.Wait(ctx) != nil {
+		if err == nil || !slices.Contains(temporary, fault.Of(err)) || time.Now().After(deadline) || delays.Wait(ctx) != nil {
 			return err
 		}
 	}
@@ -123,7 +121,7 @@ func (svc *Service) merge(ctx context.Context, req client.VolumeMergeRequest) (e
 	err = svc.run(ctx, s, req)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
 	defer cancel()
-	return cmp.Or(err, svc.remove(ctx, s.ID))
+	return cmp.Or(err, svc.Create.RemoveHelper(ctx, s.ID))
 }
 
 // removeAbandoned deletes the sandbox of an earlier attempt, if one still holds the recording.
@@ -138,14 +136,7 @@ func (svc *Service) removeAbandoned(ctx context.Context, name string) error {
 	if err != nil || !abandoned {
 		return err
 	}
-	return svc.remove(ctx, v.Holder)
-}
-
-func (svc *Service) remove(ctx context.Context, id sandbox.ID) error {
-	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return svc.Lifecycle.DeleteTx(ctx, tx, id) }); err != nil {
-		return err
-	}
-	return svc.Lifecycle.ConfirmRemoval(ctx, id)
+	return svc.Create.RemoveHelper(ctx, v.Holder)
 }
 
 // run has the guest of s merge the volumes.

@@ -84,7 +84,7 @@ func (c *Cubelet) unstall(ctx context.Context) {
 
 func (s *Runner) measure() (files int64) {
 	size := s.footprintIfRunning()
-	if !s.can.Machine { // A machine's disk is a file, whose size on the host says little about its use.
+	if !s.can.Machine && !s.can.NoticesFullDisk { // A machine's disk is a file, whose size on the host says little about its use.
 		s.noteDiskUse(size.files)
 	}
 	s.ledger.Lock()

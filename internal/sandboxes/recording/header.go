@@ -17,12 +17,15 @@ import (
 var connectionHeaders = []string{"Alt-Svc", "Connection", "Keep-Alive", "Te", "Trailer", "Transfer-Encoding", "Upgrade"}
 
 // credentialHeader matches the names under which servers and proxies hand out credentials.
-var credentialHeader = lazyregexp.New(`(?i)^proxy-|cookie|secret|password|session|jwt|(^|-)auth(entication|orization)?(-|$)|` +
-	`^(x-)?token$|(access|api|bearer|csrf|id|private|refresh|security|subject|user|xsrf)-?(key|token)`)
+var credentialHeader = lazyregexp.New(`(?i)^proxy-|cookie|credential|secret|password|session|jwt|(^|-)auth(entication|orization)?(-|$)|` +
+	`token$|(access|api|bearer|csrf|id|private|refresh|security|subject|subscription|user|xsrf)-?(key|token)`)
+
+// harmlessHeader matches the tokens that only say where a list continues, and a flag of CORS.
+var harmlessHeader = lazyregexp.New(`(?i)(continuation|next|page|paging|sync)-?token$|^access-control-allow-credentials$`)
 
 func keepsHeader(name string) bool {
 	return httpguts.ValidHeaderFieldName(name) && name == http.CanonicalHeaderKey(name) &&
-		!slices.Contains(connectionHeaders, name) && !credentialHeader.MatchString(name)
+		!slices.Contains(connectionHeaders, name) && (!credentialHeader.MatchString(name) || harmlessHeader.MatchString(name))
 }
 
 // NewEntry returns the entry for a response, without its body.

@@ -54,7 +54,7 @@ func TestScanRefusesInvalidIndexes(t *testing.T) {
 func TestNewEntryDropsCredentialsAndWhatBelongsToTheConnection(t *testing.T) {
 	header := http.Header{"Connection": {"close, X-Hop"}}
 	kept := []string{"X-Error-Code", "Www-Authenticate", "X-Next-Page-Token", "Access-Control-Allow-Credentials", "Surrogate-Key", "X-Author"}
-	dropped := []string{"Set-Cookie", "X-Xet-Access-Token", "X-Api-Key", "X-Auth", "Authentication-Info", "Mcp-Session-Id", "Proxy-Status", "Alt-Svc", "X-Hop"}
+	dropped := []string{"X-Vault-Token", "X-Amz-Credential", "Ocp-Apim-Subscription-Key", "Set-Cookie", "X-Xet-Access-Token", "X-Api-Key", "X-Auth", "Authentication-Info", "Mcp-Session-Id", "Proxy-Status", "Alt-Svc", "X-Hop"}
 	for _, name := range slices.Concat(kept, dropped) {
 		header.Set(name, "1")
 	}

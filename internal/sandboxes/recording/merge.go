@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 )
 
 // The guest's program merges two recordings that its sandbox has mounted, when it gets MergeFlag, a task and perhaps ReplaceFlag.
@@ -27,7 +29,15 @@ const indexOwner = 65534
 // same requests. With replace, they replace all of the task's entries. It can be interrupted and repeated at any point.
 func Merge(from, into, task string, replace bool) error {
 	name := task + IndexSuffix
-	err := writeFile(into, name, func(index *os.File) error {
+	// A sandbox that has downloaded nothing leaves no index. One of another task means that the name is wrong.
+	indexes, err := filepath.Glob(filepath.Join(from, "*"+IndexSuffix))
+	if err != nil {
+		return err
+	}
+	if len(indexes) > 0 && !slices.Contains(indexes, filepath.Join(from, name)) {
+		return fmt.Errorf("the volume does not have that task, but it has %s", strings.TrimSuffix(filepath.Base(indexes[0]), IndexSuffix))
+	}
+	err = writeFile(into, name, func(index *os.File) error {
 		m := merger{out: bufio.NewWriter(index), fresh: map[Key]bool{}}
 		err := m.add(filepath.Join(from, name), func(e Entry) (bool, error) {
 			m.fresh[e.Concealed()] = true

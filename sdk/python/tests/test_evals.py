@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 from support import IMAGE
 
-from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeoutError, PaddockError, UnavailableError
+from paddock_sandbox import AsyncClient, BuildError, CommandTimeoutError, PaddockError, UnavailableError
 from paddock_sandbox._evals import once as once_module
 from paddock_sandbox._evals import single, templates
 from paddock_sandbox._evals.container import Exec, NotStartedError
 from paddock_sandbox._evals.frozen import Frozen
-from paddock_sandbox._evals.lease import Size, policy
+from paddock_sandbox._evals.lease import Defaults, Size, policy
 from paddock_sandbox._evals.once import Name, once
 from paddock_sandbox._evals.record import Record
 from paddock_sandbox._evals.service import DOCKER, Service, ServiceStoppedError
@@ -150,25 +150,24 @@ async def test_a_single_container_behaves_as_under_docker(tmp_path: Path) -> Non
 
             greedy = Exec(["busybox", "dd", "if=/dev/zero", "of=/dev/null", "bs=400M", "count=1"])
             assert (await main.run(greedy, 100)).exit_code == 137
-            with pytest.raises(CapacityError, match="ran out of memory"):
-                await single.Single(lease.box, own_limit=False).run(Exec(["id"]), 100)  # after the kill
+            await lease.incidents.read()
+            assert lease.incidents.doubt(excuse_agent=False) is None  # The task has stated that limit.
         finally:
             await lease.end()
         assert (await lease.box.refresh()).status in ("TERMINATING", "TERMINATED")
 
 
 @pytest.mark.anyio
-async def test_only_a_task_that_states_its_disk_may_fill_it_for_a_while() -> None:
-    async with AsyncClient() as client, await client.create(image=IMAGE, wait=600, disk="100Mi") as box:
-        stated, unstated = single.Single(box, True, own_disk=True), single.Single(box, True)
-        frees_it = Exec(["sh", "-c", "cat /dev/zero >/fits || dd if=/dev/zero of=/fits bs=1M count=20"], user="root")
-        for _ in range(5):
-            assert (await stated.run(frees_it, 1000)).exit_code == 0
-        for container in stated, unstated:
-            with pytest.raises(CapacityError, match="has filled its disk"):
-                await container.run(Exec(["sh", "-c", "cat /dev/zero >/fits"], user="root"), 1000)
-        with pytest.raises(CapacityError, match="has filled its disk"):
-            await unstated.run(frees_it, 1000)
+@pytest.mark.parametrize("stated", [100, None])
+async def test_a_full_disk_is_an_incident_unless_the_task_states_it(stated: int | None) -> None:
+    size = Size(0.5, 256, stated, Defaults(disk=100))
+    async with AsyncClient() as client:
+        lease, main = await single.start(client, IMAGE, size, args=["sleep", "infinity"], env={}, network=policy(), labels={})
+        try:
+            await lease.incidents.follow(await main.run(Exec(["sh", "-c", "cat /dev/zero >/fits; rm /fits"], user="root"), 1000))
+            assert [incident["kind"] for incident in lease.incidents.report()["incidents"]] == ([] if stated else ["disk_limit"])
+        finally:
+            await lease.end()
 
 
 @pytest.mark.anyio

@@ -99,6 +99,10 @@ func (x *frozenRequest) respond() error {
 	case len(header["Authorization"])+len(header["Proxy-Authorization"]) > 0:
 		return errCredentials
 	case recording.IsGitFetch(x.r):
+		if !x.client.sandbox.gitFetches.acquire() {
+			return errLimit
+		}
+		defer x.client.sandbox.gitFetches.release()
 		if err := x.readFetch(); err != nil {
 			return err
 		}
@@ -109,6 +113,9 @@ func (x *frozenRequest) respond() error {
 		return x.record()
 	}
 	answer, err := x.dir.Next(x.key)
+	if errors.Is(err, recordingdir.ErrNoEntry) && x.key.Fetch != "" && errors.Is(x.refuseMethod(), errMethodAgain) {
+		return errMethodAgain // A recording of 0.6.0 has only a note that the fetch was refused.
+	}
 	if err != nil {
 		return x.storageRefusal(err)
 	}
@@ -123,10 +130,6 @@ func (x *frozenRequest) readFetch() (err error) {
 			return errFetch
 		}
 	}
-	if !x.client.sandbox.gitFetches.acquire() {
-		return errLimit
-	}
-	context.AfterFunc(x.r.Context(), x.client.sandbox.gitFetches.release) // That context ends with the request.
 	x.body, err = io.ReadAll(io.LimitReader(body, recording.MaxFetchBytes+1))
 	x.key.Fetch = recording.FetchDigest(x.body)
 	if err != nil || len(x.body) > recording.MaxFetchBytes || x.key.Fetch == "" {

@@ -94,10 +94,7 @@ func (d *Dir) Next(k recording.Key) (Answer, error) {
 	last := a.next >= len(a.lines)-1
 	if !last && (exact || k.Method == http.MethodGet && k.Part == "") {
 		a.next++
-		if d.moved == nil {
-			d.moved = map[string]int{}
-		}
-		d.moved[a.key.String()] = a.next
+		d.noteMove(a)
 	}
 	return Answer{e, exact, last}, err
 }
@@ -113,7 +110,7 @@ func (d *Dir) closestLocked(k recording.Key) (best *answers, _ error) {
 		case err != nil:
 			return nil, err
 		case e.Status == 0 || isDownload(k.Method) != isDownload(e.Method) || (k.Fetch == "") != (e.Fetch == ""):
-		case e.Protocol != k.Protocol:
+		case e.Protocol != k.Protocol && e.Recorder != "": // An entry of 0.6.0 does not say which header its request had.
 			why = ErrOtherProtocol
 		case e.Fetch != "":
 			why = ErrOtherFetch
@@ -140,10 +137,19 @@ func (d *Dir) peekLocked(a *answers) (recording.Entry, error) {
 	return recording.ParseLine(line)
 }
 
+func (d *Dir) noteMove(a *answers) {
+	d.movedMu.Lock()
+	defer d.movedMu.Unlock()
+	if d.moved == nil {
+		d.moved = map[string]int{}
+	}
+	d.moved[a.key.String()] = a.next
+}
+
 // TakePositions returns how far Next has come with the requests that have several answers, if that has changed since the last call.
 func (d *Dir) TakePositions() (moved map[string]int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	d.movedMu.Lock()
+	defer d.movedMu.Unlock()
 	moved, d.moved = d.moved, nil
 	return moved
 }

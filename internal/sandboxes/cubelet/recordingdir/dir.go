@@ -47,9 +47,11 @@ type Dir struct {
 	index *os.File
 	byKey map[digest]*answers
 	byURL map[digest][]*answers
-	moved map[string]int // the positions that have changed since TakePositions
 	end   int64
 	count int
+
+	movedMu sync.Mutex     // not mu, behind which one sandbox's lookups could delay the reports of all
+	moved   map[string]int // the positions that have changed since TakePositions
 }
 
 // New takes over dir. It reads nothing before the first call.

@@ -63,7 +63,7 @@ func Open(binary, root string) (*Driver, error) {
 func (d *Driver) Capabilities() runtime.Capabilities {
 	c := runtime.Capabilities{
 		DriverCapabilities: host.DriverCapabilities{SavesFiles: true, SavesMemory: true, Volumes: true, ReadOnlyVolumes: true, IdlePause: true},
-		HostMounts:         true, WarmPools: true, Grows: d.patched,
+		HostMounts:         true, WarmPools: true, Grows: d.patched, NoticesFullDisk: d.patched,
 		FasterOnOneCore: d.patched && cmp.Or(d.Platform, "systrap") == "systrap", // a stock build would poll on that core
 	}
 	if d.build.assigns {

@@ -15,6 +15,8 @@ type Capabilities struct {
 	// Machine is set for virtual machines. They get Image, Disks and Guest in place of the host's mounts, their
 	// memory and CPUs are fixed at the start, and their own kernel counts their Usage.
 	Machine bool
+	// NoticesFullDisk is set if LimitEvents reports each write that the sandbox's disk has refused.
+	NoticesFullDisk bool
 	// OwnCgroup is set if the runtime creates a cgroup below the sandbox's and exposes it inside.
 	OwnCgroup bool
 	// FasterOnOneCore is set if pinning speeds up a sandbox that was started or resized with Sandbox.OneCore.

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import cached_property
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Annotated, Any, Literal
 
 from harbor.constants import MAIN_SERVICE_NAME
@@ -45,7 +45,8 @@ __all__ = ["PaddockEnvironment"]
 
 _IDLE = ["sh", "-c", "sleep infinity"]  # as under Harbor's Docker backend
 _MAX_OUTPUT = 256 << 20
-_TEST_OUTPUT = "/logs/verifier/test-stdout.txt"  # Harbor does not announce the tests, but their command writes this file.
+# Harbor does not announce the tests. It uploads them to this directory, which no model can do, and their command writes this file.
+_TESTS, _TEST_OUTPUT = "/tests", "/logs/verifier/test-stdout.txt"
 _READ_REWARD = "cd /logs/verifier && if [ -e reward.json ]; then head -c 1000000 reward.json; else head -c 1000 reward.txt; fi"
 _PROBE_TIME = 5  # A server that takes more seconds than this for a simple question is not working.
 
@@ -98,6 +99,7 @@ class PaddockEnvironment(BaseEnvironment):
     _client: AsyncClient | None = None
     _lease: Lease | None = None
     _frozen: Frozen | None = None
+    _has_tests = False  # They have been uploaded, and have not run yet.
     _tested = False
     _stopped_by = ""
 
@@ -210,6 +212,8 @@ class PaddockEnvironment(BaseEnvironment):
             self._lease, self._containers[MAIN_SERVICE_NAME] = await single.start(
                 self._client, source, size, args=_IDLE, env=env, network=network, labels=labels, rebuild=force_build, task=task, volumes=volumes
             )
+        if not self._number:
+            self._record.agent = self._lease
         await self._upload_environment_dir_after_start()
         await self.ensure_dirs(self._mount_targets(writable_only=True))
 
@@ -238,11 +242,10 @@ class PaddockEnvironment(BaseEnvironment):
         file = self.environment_dir.parent / "task.toml"
         return tomllib.loads(read_text(file)) if file.is_file() else {}
 
-    def _may_be_judged(self) -> bool:
-        """Reports whether tests have run, or may still run in a separate verifier. Without them, a recording would be incomplete."""
+    def _may_be_judged_elsewhere(self) -> bool:
+        """Reports whether this is the agent's environment, and the task has a separate verifier."""
         verifiers = [part.get("verifier", {}) for part in (self._task_settings, *self._task_settings.get("steps", ()))]
-        separate = any(verifier.get("environment_mode") == "separate" or "environment" in verifier for verifier in verifiers)
-        return self._record.judged or (separate and not self._number)
+        return not self._number and any(verifier.get("environment_mode") == "separate" or "environment" in verifier for verifier in verifiers)
 
     def _project(self, image: str | None, size: Size) -> Project:
         """Puts the task's files between Harbor's defaults for the main service and its overrides."""
@@ -259,6 +262,8 @@ class PaddockEnvironment(BaseEnvironment):
     async def stop(self, delete: bool) -> None:
         client, lease, self._client, self._lease = self._client, self._lease, None, None
         self._containers.clear()
+        if lease is self._record.agent:
+            self._record.agent = None
         frozen, complete = self._frozen, lease is not None and all(command.done() for command in self._commands)
         keep = not delete and not (frozen and frozen.records)  # Only the end of the sandbox frees its recording.
         try:
@@ -270,7 +275,7 @@ class PaddockEnvironment(BaseEnvironment):
                 if keep:
                     self.logger.warning("The sandbox %s remains until you delete it", lease.box.id)
             if client and frozen:
-                if frozen.records and complete and not self._may_be_judged():
+                if frozen.records and complete and not self._record.judged and not self._may_be_judged_elsewhere():
                     complete = False
                     self.logger.warning("The trial %s has recorded nothing, because no tests have run", self.session_id)
                 await self._record.finish_recording(client, frozen, complete)
@@ -294,6 +299,8 @@ class PaddockEnvironment(BaseEnvironment):
         self._record.sandboxes.append(entry)
         if not self._tested:
             await self._conclude(lease)
+        elif self._may_be_judged_elsewhere() and not self._record.failure:  # The tests were those of an earlier step.
+            self._record.doubt = await self._doubt(lease, excuse_agent=True)
         entry |= lease.incidents.report()
         if self._frozen:
             entry["downloads"] = self._frozen.report(box)
@@ -308,9 +315,13 @@ class PaddockEnvironment(BaseEnvironment):
 
     async def _doubt(self, lease: Lease, *, excuse_agent: bool) -> PaddockError | None:
         """Returns the trial's error in case it has not passed. A recording excuses no miss, because its solution needed the download."""
+        records, agent = bool(self._frozen and self._frozen.records), self._record.agent
         try:
             await lease.incidents.read()
-            doubt = lease.incidents.doubt(excuse_agent=excuse_agent and not (self._frozen and self._frozen.records))
+            doubt = lease.incidents.doubt(excuse_agent=excuse_agent and not records)
+            if not doubt and agent and agent is not lease:  # Between steps, the agent's sandbox outlasts a separate verifier.
+                await agent.incidents.read()
+                doubt = agent.incidents.doubt(excuse_agent=not records)
             if not doubt and self._allowed_names and self._allowed_ports is None:
                 doubt = ports.doubt((await blocked_connections(lease.box))[0], self._allowed_names)
         except PaddockError as error:
@@ -318,25 +329,37 @@ class PaddockEnvironment(BaseEnvironment):
         return doubt or self._record.doubt
 
     async def _conclude(self, lease: Lease) -> None:
-        """Judges a sandbox in which no tests were recognized. If it has given a reward all the same, every miss counts."""
+        """Judges a sandbox in which no tests were recognized. If a custom verifier has left a reward, every miss counts."""
         if self._record.failure:
             with suppress(PaddockError, TimeoutError):  # The incidents only help to explain the failure.
                 await asyncio.wait_for(lease.incidents.read(), _PROBE_TIME)
             return
-        files = [file for file in (self.trial_paths.reward_json_path, self.trial_paths.reward_text_path) if file.is_file()]
+        files = self._reward_files()
         rewarded = bool(files) and self._number == self._record.environments - 1  # Otherwise the reward is that of a separate verifier.
         self._record.judged |= rewarded
         self._record.doubt = await self._doubt(lease, excuse_agent=not rewarded)
         if self._record.doubt and rewarded and not _passed(files[0].read_text(errors="replace")):
             self._record.fail(self._record.doubt)
 
+    def _reward_files(self) -> list[Path]:
+        return [file for file in (self.trial_paths.reward_json_path, self.trial_paths.reward_text_path) if file.is_file()]
+
+    async def _judge_download(self, target: Path) -> None:
+        """Judges the reward of a custom verifier when it arrives, before that verifier can return it."""
+        lease = self._lease
+        if lease and not self._tested and any(file.is_relative_to(target) for file in self._reward_files()):
+            await self._conclude(lease)
+            self._tested = True
+            self._record.check()
+
     @asynccontextmanager
     async def _judging(self, command: str) -> AsyncIterator[None]:
         """If the command runs the tests, and they fail after an incident, this raises an error before Harbor reads their reward."""
-        if not (lease := self._lease) or _TEST_OUTPUT not in command:
+        lease = self._lease
+        if not lease or _TEST_OUTPUT not in command or not (self._has_tests or self._number):  # A separate verifier's image may have them.
             yield
             return
-        container, self._tested = self._container(), False
+        container, self._tested, self._has_tests = self._container(), False, False
         lease.incidents.begin_tests()
         yield
         async with self._never_scored():
@@ -497,6 +520,7 @@ class PaddockEnvironment(BaseEnvironment):
         async with self._blaming_outages():
             with self._record.copying():
                 await self._container().upload(Path(source_path), target_path)
+        self._has_tests |= PurePosixPath(target_path).is_relative_to(_TESTS)
 
     async def upload_dir(self, source_dir: Path | str, target_dir: str) -> None:
         await self.upload_file(source_dir, target_dir)
@@ -529,6 +553,7 @@ class PaddockEnvironment(BaseEnvironment):
                     if error.code == "object_too_large":
                         error.remedy = f"a trial may download {self._record.download_limit >> 20} MiB in all; give the task more storage_mb"
                     raise
+        await self._judge_download(target)
 
     @asynccontextmanager
     async def _unpacking(self, source: str, target: Path | str) -> AsyncIterator[None]:
@@ -540,6 +565,7 @@ class PaddockEnvironment(BaseEnvironment):
         finally:
             _packed_directory.reset(token)
             await asyncio.to_thread(downloads.remove_outside_links, Path(target))
+        await self._judge_download(Path(target))
 
     async def _download_dir_with_exclusions_impl(self, *, source_dir: str, target_dir: Path | str, exclude: list[str], service: str | None) -> None:
         async with self._unpacking(source_dir, target_dir):

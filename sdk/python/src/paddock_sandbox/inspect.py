@@ -77,7 +77,7 @@ class _Sample:
         self.lease: Lease | None = None
         self.failure: PaddockError | None = None  # It is kept, because a solver or a scorer may catch it.
         self.live.add(self)
-        transcript()._subscribe(self._notice)  # Inspect announces its scorers only there, and skips the cleanup if it keeps sandboxes.
+        transcript()._subscribe(self._notice)  # The cleanup is too late to judge, because Inspect skips it if it keeps sandboxes.
 
     def _notice(self, event: Event) -> None:
         if not self.lease:
@@ -97,6 +97,11 @@ class _Sample:
             if incidents:
                 await incidents.read()
             raise
+        except asyncio.CancelledError:  # The sample is out of time, and its scorers may run no command.
+            if incidents:
+                with suppress(PaddockError, TimeoutError):  # `_judge` learns of an outage from the transport.
+                    await finish(lambda: asyncio.wait_for(incidents.read(), _PROBE_TIME))
+            raise
         if incidents:
             await incidents.follow(result)
         return result
@@ -110,7 +115,7 @@ class _Sample:
             self.failure = self.failure or error
         scores = _scores()
         doubt = lease.incidents.doubt(excuse_agent=not (self.frozen and self.frozen.records))  # A recording's solution needed what it missed.
-        if doubt and not self.failure and not (scores and all(value_to_float()(score.value) >= 1 for score in scores)):
+        if doubt and not self.failure and not (scores and all(map(_is_full, scores))):
             self.failure = doubt
         self._complete = bool(scores) and not self.failure
         if self.failure:
@@ -155,6 +160,12 @@ def _out_of_time() -> bool:
     except RuntimeError:  # The backend is used outside an evaluation.
         return False
     return any(limit.remaining is not None and limit.remaining <= 0 for limit in (limits.time, limits.working))
+
+
+def _is_full(score: Score) -> bool:
+    value = score.value
+    parts = list(value.values()) if isinstance(value, Mapping) else [value] if isinstance(value, str | float | int) else list(value)
+    return bool(parts) and all(part is not None and value_to_float()(part) >= 1 for part in parts)
 
 
 def _scores() -> list[Score]:

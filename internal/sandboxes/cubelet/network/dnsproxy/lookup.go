@@ -81,7 +81,8 @@ func Lookup(ctx context.Context, servers []netip.Addr, name string, qtype uint16
 // Responds reports whether any of the servers responds to a query for the root, which depends on no domain's own servers.
 func Responds(ctx context.Context, servers []netip.Addr) bool {
 	for _, server := range servers {
-		if reply, _ := exchange(ctx, "udp", server, ".", dns.TypeNS); reply != nil { // Any reply will do.
+		// A local stub, such as that of systemd-resolved, replies with SERVFAIL while its own servers are away.
+		if reply, _ := exchange(ctx, "udp", server, ".", dns.TypeNS); reply != nil && reply.Rcode != dns.RcodeServerFailure {
 			return true
 		}
 	}

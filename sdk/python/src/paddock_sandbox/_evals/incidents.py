@@ -45,8 +45,8 @@ class Incidents:
     async def follow(self, result: Result) -> None:
         """Reads the list if the end of a command says that it has changed."""
         if result.incident_revision != self._revision:
-            self._revision = result.incident_revision
             await self.read()
+            self._revision = result.incident_revision
 
     def doubt(self, *, excuse_agent: bool) -> PaddockError | None:
         """Returns the error for a trial that has not passed, if an incident may be the cause.

@@ -11,6 +11,7 @@ from .._errors import InvalidError, PaddockError
 from .._http import Json
 from .._sandbox import AsyncSandbox
 from .frozen import Frozen
+from .lease import Lease
 
 FILE_NAME = "paddock.json"
 
@@ -30,6 +31,8 @@ class Record:
         self.sandboxes: list[Json] = []
         self.download_limit = 0
         self.environments = 0
+        self.agent: Lease | None = None
+        """The agent's sandbox, while it exists."""
         self.doubt: PaddockError | None = None
         """How Paddock has disturbed an earlier sandbox of the trial. It becomes the failure unless the tests pass."""
         self.judged = False

@@ -92,7 +92,7 @@ async def of_image(image: str, rebuild: bool = False, task: str = "") -> str:
         login = next(iter((await asyncio.to_thread(logins.find, [image])).values()), None)
         return await complete(await client.build(image=image, alias=name.alias(rebuild), registry_auth=login), has_login=bool(login))
 
-    name = Name.of("image", task, image, "with its health check")  # Templates of release 0.6.0 lack that.
+    name = Name.of("image", task, image, "with its health check")  # A template from release 0.6.0 has no health check, so it is not reused.
     return await once(name, convert, rebuild)
 
 
