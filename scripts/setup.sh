@@ -85,6 +85,7 @@ real)
 harnesses)
 	"$0" run
 	provide_harnesses
+	provide_docker_harnesses swe-bench
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
 	quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh"

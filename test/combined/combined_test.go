@@ -35,6 +35,7 @@ var operations = []operation{
 	{"use a paused sandbox", 2, (*world).usePaused},
 	{"use a terminal", 1, (*world).useTerminal},
 	{"use a directory", 1, (*world).useDirectory},
+	{"list incidents", 2, (*world).listIncidents},
 	{"inspect", 2, (*world).inspect},
 
 	{"pause", 6, func(w *world) { w.pauseAnyhow(w.pick()) }},

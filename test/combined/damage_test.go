@@ -2,6 +2,7 @@ package combined
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -77,8 +78,32 @@ func (w *world) killRuntime() {
 	s.pausedBy = byFailure
 	s.loseMemory()
 	w.resume(s, client.ResumeRequest{})
+	w.check(unless(slices.Contains(w.incidents(s), client.IncidentCrash), "the crash of %s is no incident", s.id))
 	w.readAll(s)
 	w.writeAll(s)
+}
+
+// incidents returns the kinds of a sandbox's incidents.
+func (w *world) incidents(s *sandbox) (kinds []string) {
+	var found *client.Incidents
+	w.must("list the incidents of "+s.id, func() (err error) {
+		found, err = s.tenant.SandboxIncidents(w.ctx, s.id, true)
+		return err
+	})
+	for _, i := range found.List {
+		kinds = append(kinds, i.Kind)
+	}
+	return kinds
+}
+
+// listIncidents checks that no pause, move or clone passes for an incident. The test only crashes runtimes, cubelets and hosts.
+func (w *world) listIncidents() {
+	s := w.pick()
+	caused := []string{client.IncidentCrash, client.IncidentHostLost, client.IncidentEgressProxy, client.IncidentResolver}
+	for _, kind := range w.incidents(s) {
+		isRestart := kind == client.IncidentDownloadFailed && s.recordedTask != ""
+		w.check(unless(slices.Contains(caused, kind) || isRestart, "%s has the incident %s, which nothing has caused", s.id, kind))
+	}
 }
 
 // meetDamage starts a resume whose caller leaves, and whose master may crash, before the result.

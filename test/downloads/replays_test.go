@@ -69,7 +69,7 @@ func TestReplaysDependOnNeitherToolNorDate(t *testing.T) {
 	// When they are recorded, pip and npm have just looked for their own updates, and so they do not look again.
 	const checked = "export PIP_DISABLE_PIP_VERSION_CHECK=1 NPM_CONFIG_UPDATE_NOTIFIER=false\n"
 	c.installAll(t, "recording", "--record", append(always, [2]string{"pip", checked + scriptOf["pip"]}, [2]string{"npm", checked + scriptOf["npm"]}))
-	if listed := c.Must("volume", "downloads", "recording"); !strings.Contains(listed, "/sumdb/lookup/") {
+	if listed := c.Must("volume", "downloads", "recording", "--template", "tools"); !strings.Contains(listed, "/sumdb/lookup/") {
 		t.Errorf("the recorded run has not asked the checksum database:\n%s", listed)
 	}
 	internet.CutOff()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,7 +26,7 @@ import (
 // Mirror is the name of the server outside. It answers /busy with status 503, and never ends /endless.
 const Mirror = "mirror." + egress.Domain
 
-// World surrounds a cluster of one host, which has a disk of its own and reaches the Internet through a proxy.
+// World surrounds a cluster whose hosts have disks of their own, and reach the Internet through a proxy.
 type World struct {
 	// Cluster is set by the caller, who starts it with Env and Dir.
 	Cluster  *cluster.Cluster
@@ -33,12 +34,16 @@ type World struct {
 	Dir      string
 	Internet *egress.Internet
 
+	hosts []string // their data directories in Dir
 	proxy *upstream
 }
 
-// New prepares a world whose host has a sparse disk of the given size.
-func New(tb testing.TB, diskSize string) *World {
-	w := &World{Internet: egress.NewInternet(tb), proxy: newUpstream(tb), Dir: networktest.TempDir(tb, "data")}
+// New prepares a world whose hosts have sparse disks of the given size. Without the names of replicas, it has one host.
+func New(tb testing.TB, diskSize string, replicas ...string) *World {
+	w := &World{Internet: egress.NewInternet(tb), proxy: newUpstream(tb), hosts: replicas, Dir: networktest.TempDir(tb, append(replicas, "data")...)}
+	if len(replicas) == 0 {
+		w.hosts = []string{"data"}
+	}
 	w.Env = append(w.Internet.Env, "PADDOCK_EGRESS_UPSTREAM_PROXY=http://"+w.proxy.address)
 	w.Internet.Serve(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
@@ -52,14 +57,16 @@ func New(tb testing.TB, diskSize string) *World {
 	}))
 	const script = `mkdir -p "$0"; truncate -s "$1" "$2"; mke2fs -q -t ext4 -m0 -E lazy_itable_init=1,lazy_journal_init=1 "$2"
 mount -o loop,noinit_itable "$2" "$0"; chmod 700 "$0" "$0/.."`
-	if out, err := exec.CommandContext(tb.Context(), "sh", "-ec", script, w.disk(), diskSize, w.Dir+"/disk").CombinedOutput(); err != nil {
-		tb.Fatalf("%v: %s", err, out)
+	for _, host := range w.hosts {
+		if out, err := exec.CommandContext(tb.Context(), "sh", "-ec", script, w.disk(host), diskSize, w.Dir+"/disk-"+host).CombinedOutput(); err != nil {
+			tb.Fatalf("%v: %s", err, out)
+		}
+		tb.Cleanup(func() { testkit.Must(tb, unix.Unmount(w.disk(host), unix.MNT_DETACH)) })
 	}
-	tb.Cleanup(func() { testkit.Must(tb, unix.Unmount(w.disk(), unix.MNT_DETACH)) })
 	return w
 }
 
-func (w *World) disk() string { return filepath.Join(w.Dir, "data", "cubelet") }
+func (w *World) disk(host string) string { return filepath.Join(w.Dir, host, "cubelet") }
 
 // Downloads is how a sandbox must use a recording for an injection.
 type Downloads string
@@ -89,7 +96,9 @@ const Download = "curl -fsS https://" + Mirror + "/file"
 // Injections has every kind of incident but a lost host, which ends the world.
 var Injections = []Injection{
 	{Kind: client.IncidentCrash, Work: "false", Fatal: true, Inject: crash},
-	{Kind: client.IncidentHostDiskFull, Work: "head -c 20000000 /dev/urandom >/result", Inject: fillDisk},
+	{Kind: client.IncidentHostDiskFull, Work: "head -c 20000000 /dev/urandom >/result", Inject: func(tb testing.TB, w *World, _ []string) func() {
+		return w.FillDisk(tb)
+	}},
 	{Kind: client.IncidentEgressProxy, Work: "false", Downloads: Record, Inject: killEgressProxy},
 	{Kind: client.IncidentResolver, Work: Download, Downloads: Record, Inject: func(_ testing.TB, w *World, _ []string) func() {
 		w.Internet.NamesDown.Store(true)
@@ -112,16 +121,21 @@ func (w *World) StopUpstream() (undo func()) {
 
 func crash(tb testing.TB, w *World, ids []string) func() {
 	for _, id := range ids {
-		_, e := hostdisk.Of(tb, w.Cluster).Sandbox(id)
-		testkit.Must(tb, e.Kernel.Kill())
-		testkit.Must(tb, e.Kernel.Wait(tb.Context()))
+		w.Crash(tb, w.hosts[0], id)
 	}
 	return func() {}
 }
 
-// fillDisk takes all space as another program would.
-func fillDisk(tb testing.TB, w *World, _ []string) func() {
-	f, err := os.Create(filepath.Join(w.disk(), "filler"))
+// Crash kills the runtime of a sandbox.
+func (w *World) Crash(tb testing.TB, host, id string) {
+	_, e := hostdisk.Disk{TB: tb, Dir: w.disk(host)}.Sandbox(id)
+	testkit.Must(tb, e.Kernel.Kill())
+	testkit.Must(tb, e.Kernel.Wait(tb.Context()))
+}
+
+// FillDisk takes all space of the first host, as another program would.
+func (w *World) FillDisk(tb testing.TB) (undo func()) {
+	f, err := os.Create(filepath.Join(w.disk(w.hosts[0]), "filler"))
 	testkit.Must(tb, err)
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, 1<<40); !errors.Is(err, unix.ENOSPC) {
 		tb.Fatalf("filling the disk: %v", err)
@@ -131,7 +145,7 @@ func fillDisk(tb testing.TB, w *World, _ []string) func() {
 		testkit.Must(tb, os.Remove(f.Name()))
 		testkit.Eventually(tb, "the host is ready again", func() bool {
 			hosts, err := w.Cluster.Master.ListHosts(tb.Context())
-			return err == nil && hosts[0].Health == "healthy"
+			return err == nil && !slices.ContainsFunc(hosts, func(h client.Host) bool { return h.Health != "healthy" })
 		})
 	}
 }

@@ -294,3 +294,16 @@ func TestChangingAnswersReplayInOrder(t *testing.T) {
 	poll(w.frozen(dir, "task", "v2"), 404, 500, 500)
 	w.wantProblem("https://cdn.test/job", serverError(500), api.DownloadMissed)
 }
+
+// Release 0.6.0 stored no Git-Protocol header, and refused every fetch.
+func TestAnOldRecordingOfAGitCloneHasNoMiss(t *testing.T) {
+	w, dir := newWorld(t), newVolume(t, "1m")
+	const refs, fetch = "https://cdn.test/lib/info/refs?service=git-upload-pack", "https://cdn.test/lib/git-upload-pack"
+	sum := fmt.Sprintf("%x", sha256.Sum256([]byte("refs")))
+	index := fmt.Sprintf(`{"method":"GET","url":%q,"status":200,"sha256":%q,"size":4}`+"\n"+`{"method":"POST","url":%q}`+"\n", refs, sum, fetch)
+	check(t, os.WriteFile(filepath.Join(dir, sum), []byte("refs"), 0o644))
+	check(t, os.WriteFile(filepath.Join(dir, "task.jsonl"), []byte(index), 0o644))
+	b := w.frozen(dir, "task", "v1")
+	b.want("GET "+refs+" Git-Protocol version=2", "200 refs")
+	b.want("POST "+fetch+" Content-Type application/x-git-upload-pack-request", errMethodAgain.reason)
+}
