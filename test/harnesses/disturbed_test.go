@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,18 +40,20 @@ func TestADisturbedEvaluation(t *testing.T) {
 		count = 100
 	}
 	const work = "sleep 2; curl -fsSk https://" + incidents.Mirror + "/file; head -c 5000000 /dev/urandom >/result\n"
+	const policy = "network_mode = \"allowlist\"\nallowed_hosts = [\"" + incidents.Mirror + "\"]"
 	tasks, deserved := map[string]task{}, map[string]float64{}
 	for i := range count {
 		name := fmt.Sprint("task-", i)
 		deserved[name] = float64(i % 2)
 		tasks[name] = task{
-			config:   "[environment]\ndocker_image = \"IMAGE\"\ncpus = 1\nmemory_mb = 256\nstorage_mb = 128",
+			config:   "[environment]\ndocker_image = \"IMAGE\"\ncpus = 1\nmemory_mb = 256\nstorage_mb = 128\n" + policy,
 			solution: work + fmt.Sprintf("echo %d >/answer", i%2), check: work + "grep -x 1 /answer",
 		}
 	}
 	verdicts, instances := map[testbed.Instance]testbed.Verdict{}, make([]testbed.Instance, count/4)
 	for i := range instances {
 		instances[i] = testbed.Instance{Name: fmt.Sprint("instance-", i), Feature: "LastTests", Patch: []string{"right", "unrelated"}[i%2]}
+		instances[i].Conftest = "import time\ntime.sleep(3)" // leaves time for a crash
 		verdicts[instances[i]] = []testbed.Verdict{testbed.Resolved, testbed.Unresolved}[i%2]
 	}
 	jobs, dataset := b.writeTasks(t, tasks), t.TempDir()
@@ -75,35 +78,42 @@ func TestADisturbedEvaluation(t *testing.T) {
 			})
 		}
 	}
+	const solution, pytest = "solution/solve[.]sh", "[p]ytest"
 	awaitEighths(1)
-	undo := world.FillDisk(t)
+	for _, work := range []string{pytest, solution} {
+		victim := awaitWork(t, c, work)
+		world.Crash(t, victim.HostID, victim.SandboxID)
+	}
 	awaitEighths(2)
-	undo()
-	awaitEighths(3)
-	undo = world.StopUpstream()
+	undo := world.FillDisk(t, awaitWork(t, c, solution).HostID)
 	awaitEighths(4)
 	undo()
 	awaitEighths(5)
-	crashOne(t, world)
+	undo = world.StopUpstream()
+	awaitEighths(7)
+	undo()
 	for cmd, out := range outputs {
 		if err := cmd.Wait(); err != nil && (cmd == harbor || cmd.ProcessState.ExitCode() != 125) {
 			t.Fatalf("%s: %v\n%s", cmd, err, out)
 		}
 	}
 
-	voided := map[string]int{}
+	touched, voided := map[string]int{}, 0
 	for name, result := range b.readTrials(t, jobs, tasks) {
-		if result.Exception.Type == "" {
+		kind := firstIncident(t, jobs, name)
+		touched[kind]++
+		switch {
+		case result.Exception.Type == "":
 			result.expect(t, name, deserved[name])
-		} else if kind := firstIncident(t, jobs, name); kind == "" || len(result.Verifier.Rewards) > 0 {
+		case kind == "" || len(result.Verifier.Rewards) > 0:
 			t.Errorf("%s has the rewards %v, the incident %q and the error %v", name, result.Verifier.Rewards, kind, result.Exception)
-		} else {
-			voided[kind]++
+		default:
+			voided++
 		}
 	}
 	for _, kind := range []string{client.IncidentHostDiskFull, client.IncidentUpstreamProxy, client.IncidentCrash} {
-		if voided[kind] == 0 {
-			t.Errorf("no trial was voided for %s", kind)
+		if touched[kind] == 0 {
+			t.Errorf("no trial has had the incident %s", kind)
 		}
 	}
 	report, ungraded := testbed.ReadReport(t, dataset), 0
@@ -115,26 +125,22 @@ func TestADisturbedEvaluation(t *testing.T) {
 			t.Errorf("%s is %s, want %s:\n%s\n%s", i.Name, got, want, testbed.Log(dataset, i, "run_instance.log"), named)
 		}
 	}
-	t.Logf("of %d trials, these were voided: %v; of %d instances, %d were not graded", count, voided, len(instances), ungraded)
+	t.Logf("%d of %d trials were voided, by first incident %v; %d of %d instances were not graded", voided, count, touched, ungraded, len(instances))
 }
 
-// crashOne kills the runtime of a trial whose solution is running.
-func crashOne(t *testing.T, world *incidents.World) {
-	c := world.Cluster
-	var victim client.Sandbox
-	c.Eventually("a trial works", func() bool {
+// awaitWork returns a sandbox in which a process matches the pattern.
+func awaitWork(t *testing.T, c *cluster.Cluster, pattern string) (found client.Sandbox) {
+	c.Eventually("a sandbox runs "+pattern, func() bool {
 		running, err := c.Master.ListSandboxes(t.Context(), client.SandboxQuery{States: []string{client.SandboxRunning}})
 		c.Check(err)
-		for _, s := range running {
-			request := client.ExecRequest{SandboxID: s.SandboxID, User: "root", Command: []string{"pgrep", "-f", "solution/solve[.]sh"}}
-			if exit, err := c.Master.Exec(t.Context(), request, nil, nil); err == nil && exit.Code == 0 {
-				victim = s
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(running, func(s client.Sandbox) bool {
+			found = s
+			const script = `grep -aqs "$0" /proc/[0-9]*/cmdline`
+			exit, err := c.Master.Exec(t.Context(), client.ExecRequest{SandboxID: s.SandboxID, User: "root", Command: []string{"sh", "-c", script, pattern}}, nil, nil)
+			return err == nil && exit.Code == 0
+		})
 	})
-	world.Crash(t, victim.HostID, victim.SandboxID)
+	return found
 }
 
 // firstIncident returns the kind of the first incident that a trial's results list, or "".

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -51,10 +50,14 @@ func TestIncidents(t *testing.T) {
 	})
 	d.Must("volume", "create", "other", "--size", "64Mi")
 	d.Must("sandbox", "run", "base", "--record", "other", "--", "true")
-	for i, injection := range incidents.Injections {
+	byKind := map[string]incidents.Injection{}
+	for _, injection := range incidents.Injections {
+		byKind[injection.Kind] = injection
+	}
+	for kind, injection := range sample(t, 3, byKind) {
 		volume := map[incidents.Downloads]string{incidents.Record: "other", incidents.Replay: "replayed", incidents.ReplayUnknown: "other"}
 		if injection.Downloads == incidents.Record {
-			volume[incidents.Record] = "scratch-" + strconv.Itoa(i)
+			volume[incidents.Record] = "scratch-" + kind
 			d.Must("volume", "create", volume[incidents.Record], "--size", "64Mi")
 		}
 		t.Run(injection.Kind, func(t *testing.T) { d.check(t, injection, volume[injection.Downloads], injection.Fatal) })

@@ -97,7 +97,7 @@ const Download = "curl -fsS https://" + Mirror + "/file"
 var Injections = []Injection{
 	{Kind: client.IncidentCrash, Work: "false", Fatal: true, Inject: crash},
 	{Kind: client.IncidentHostDiskFull, Work: "head -c 20000000 /dev/urandom >/result", Inject: func(tb testing.TB, w *World, _ []string) func() {
-		return w.FillDisk(tb)
+		return w.FillDisk(tb, w.hosts[0])
 	}},
 	{Kind: client.IncidentEgressProxy, Work: "false", Downloads: Record, Inject: killEgressProxy},
 	{Kind: client.IncidentResolver, Work: Download, Downloads: Record, Inject: func(_ testing.TB, w *World, _ []string) func() {
@@ -133,9 +133,9 @@ func (w *World) Crash(tb testing.TB, host, id string) {
 	testkit.Must(tb, e.Kernel.Wait(tb.Context()))
 }
 
-// FillDisk takes all space of the first host, as another program would.
-func (w *World) FillDisk(tb testing.TB) (undo func()) {
-	f, err := os.Create(filepath.Join(w.disk(w.hosts[0]), "filler"))
+// FillDisk takes all space of a host, as another program would.
+func (w *World) FillDisk(tb testing.TB, host string) (undo func()) {
+	f, err := os.Create(filepath.Join(w.disk(host), "filler"))
 	testkit.Must(tb, err)
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, 1<<40); !errors.Is(err, unix.ENOSPC) {
 		tb.Fatalf("filling the disk: %v", err)
