@@ -23,6 +23,9 @@ import (
 // gate is where each trial's tests wait until the test has injected its incident.
 const gate = "sleep 4242"
 
+// findGate sets $gate to the waiting process, or fails. The sandbox of a task with services has no pgrep.
+const findGate = `gate=$(grep -lzsx '424[2]' /proc/[0-9]*/cmdline | cut -d/ -f3); test -n "$gate"`
+
 // disturbed is a backend in a world that can cause incidents.
 type disturbed struct {
 	backend
@@ -97,20 +100,33 @@ func (d disturbed) check(t *testing.T, injection incidents.Injection, volume str
 		`docker run -d --name trial base sleep 1d >/dev/null; docker exec trial bash -ec "$0"; docker rm -f trial`, fails)
 
 	outputs := map[*exec.Cmd]*strings.Builder{harbor: {}, inspect: {}, docker: {}}
+	ended := make(chan *exec.Cmd, len(outputs))
 	for cmd, out := range outputs {
 		cmd.Stdout, cmd.Stderr = out, out
 		d.Check(cmd.Start())
+		go func() {
+			_ = cmd.Wait() // Its state is checked below.
+			ended <- cmd
+		}()
 	}
-	ids, undo := d.awaitGates(t, 2*len(scripts)+1), func() {}
+	var ids []string
+	for !testkit.Poll(func() bool { return len(ended) > 0 || d.allWait(t, &ids, 2*len(scripts)+1) }) {
+		t.Logf("%d trials wait", len(ids)) // The first round builds images. Harbor's own timeouts end a wait that is in vain.
+	}
+	if len(ended) > 0 {
+		cmd := <-ended
+		t.Fatalf("%s has ended before its tests:\n%s", cmd, outputs[cmd])
+	}
+	undo := func() {}
 	if injection.Inject != nil {
 		undo = injection.Inject(t, d.world, ids)
 	}
 	for _, id := range ids {
-		d.Try("sandbox", "exec", id, "--user", "root", "--", "pkill", "-xf", gate) // It may have crashed.
+		d.Try("sandbox", "exec", id, "--user", "root", "--", "sh", "-c", findGate+" && kill $gate") // It may have crashed.
 	}
-	for cmd, out := range outputs {
-		if err := cmd.Wait(); err != nil && cmd != docker {
-			t.Errorf("%s: %v\n%s", cmd, err, out)
+	for range outputs {
+		if cmd := <-ended; cmd != docker && !cmd.ProcessState.Success() {
+			t.Errorf("%s: %v\n%s", cmd, cmd.ProcessState, outputs[cmd])
 		}
 	}
 	undo()
@@ -143,22 +159,18 @@ func (d disturbed) check(t *testing.T, injection incidents.Injection, volume str
 	}
 }
 
-// awaitGates returns the sandboxes of n trials when all of them wait at the gate.
-func (d disturbed) awaitGates(t *testing.T, n int) (ids []string) {
-	testkit.Eventually(t, "all trials wait", func() bool {
-		running, err := d.Master.ListSandboxes(t.Context(), client.SandboxQuery{States: []string{client.SandboxRunning}})
-		d.Check(err)
-		for _, s := range running {
-			if slices.Contains(ids, s.SandboxID) || len(running) < n {
-				continue
-			}
-			exit, err := d.Master.Exec(t.Context(), client.ExecRequest{SandboxID: s.SandboxID, User: "root", Command: []string{"pgrep", "-xf", gate}}, nil, nil)
-			if err != nil || exit.Code != 0 {
-				return false
-			}
-			ids = append(ids, s.SandboxID)
+// allWait adds the sandboxes whose trials wait at the gate to ids, and reports whether there are n.
+func (d disturbed) allWait(t *testing.T, ids *[]string, n int) bool {
+	running, err := d.Master.ListSandboxes(t.Context(), client.SandboxQuery{States: []string{client.SandboxRunning}})
+	d.Check(err)
+	for _, s := range running {
+		if slices.Contains(*ids, s.SandboxID) || len(running) < n {
+			continue
 		}
-		return len(ids) == n
-	})
-	return ids
+		exit, err := d.Master.Exec(t.Context(), client.ExecRequest{SandboxID: s.SandboxID, User: "root", Command: []string{"sh", "-c", findGate}}, nil, nil)
+		if err == nil && exit.Code == 0 {
+			*ids = append(*ids, s.SandboxID)
+		}
+	}
+	return len(*ids) == n
 }
