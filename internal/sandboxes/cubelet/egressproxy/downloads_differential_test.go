@@ -31,10 +31,21 @@ type drawnSite struct {
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
 var drawnHeaders = [][2]string{
-	{"X-Error-Code", "EntryNotFound"}, {"Cache-Control", "no-store"}, {"Cache-Control", "max-age=600"}, {"Vary", "Accept"}, {"X-Empty", ""},
-	{"Content-Type", "text/plain; charset=utf-8"}, {"Content-Disposition", `attachment; filename="what?.txt"`}, {"Origin-Agent-Cluster", "?1"},
-	{"Link", "</next>; rel=next"}, {"Link", "</last>; rel=last"}, {"Location", "/elsewhere"}, {"Content-Security-Policy", strings.Repeat("x", 9000)},
-	{"Www-Authenticate", `Bearer realm="https://cdn.test/token"`}, {"Content-Language", "français"}, {"Retry-After", "1"},
+	{"X-Error-Code", "EntryNotFound"},
+	{"Cache-Control", "no-store"},
+	{"Cache-Control", "max-age=600"},
+	{"Vary", "Accept"},
+	{"X-Empty", ""},
+	{"Content-Type", "text/plain; charset=utf-8"},
+	{"Content-Disposition", `attachment; filename="what?.txt"`},
+	{"Origin-Agent-Cluster", "?1"},
+	{"Link", "</next>; rel=next"},
+	{"Link", "</last>; rel=last"},
+	{"Location", "/elsewhere"},
+	{"Content-Security-Policy", strings.Repeat("x", 9000)},
+	{"Www-Authenticate", `Bearer realm="https://cdn.test/token"`},
+	{"Content-Language", "français"},
+	{"Retry-After", "1"},
 }
 
 func (s *drawnSite) ServeHTTP(out http.ResponseWriter, request *http.Request) {

@@ -180,7 +180,7 @@ class Client:
     def merge_volume(self, source: str, into: str, task: str, *, replace: bool = False, wait: float = 3600) -> None:
         """Adds the downloads that one volume has of a task to a recording. With `replace`, the task's earlier ones are dropped.
 
-        Merges into one recording take turns. The server repeats one that fails for a passing reason, for up to `wait` seconds.
+        Merges into one recording take turns. The server repeats one that fails for a temporary reason, for up to `wait` seconds.
         """
         call(self._inner.merge_volume(source, into, task, replace=replace, wait=wait))
 
