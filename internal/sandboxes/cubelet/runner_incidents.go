@@ -131,11 +131,14 @@ func (s *Runner) noteLimit(kind sandbox.IncidentKind, count int64, at time.Time)
 	if count <= 0 {
 		return
 	}
-	detail := "the sandbox could not start a process, because it had as many as its memory allows"
-	if kind == sandbox.IncidentMemoryLimit {
+	var detail string
+	switch kind {
+	case sandbox.IncidentMemoryLimit:
 		detail = "the sandbox ran out of memory at its limit of " + sandbox.FormatBytes(s.size().MemBytes)
-	} else if kind == sandbox.IncidentDiskLimit {
+	case sandbox.IncidentDiskLimit:
 		detail = "the sandbox filled its disk of " + sandbox.FormatBytes(s.spec.Writable)
+	default:
+		detail = "the sandbox could not start a process, because it had as many as its memory allows"
 	}
 	i := sandbox.NewIncident(kind, detail, at)
 	i.Count = count

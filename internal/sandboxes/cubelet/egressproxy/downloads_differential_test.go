@@ -130,7 +130,7 @@ func (s *drawnSite) visit(t *testing.T, b *box, paced bool) (all []seen) {
 
 func TestARecordingChangesNothingThatAProgramSees(t *testing.T) {
 	w, dir := newWorld(t), newVolume(t, "64m")
-	site := &drawnSite{seed: uint64(tier.Seed(t)), proceed: make(chan struct{})}
+	site := &drawnSite{seed: tier.Seed(t), proceed: make(chan struct{})}
 	w.mux.Handle("/", site)
 	live := site.visit(t, w.sandbox(netpolicy.Policy{AllowNames: []netpolicy.Domain{"cdn.test"}}), true)
 	recorded := site.visit(t, w.frozen(dir, "task", ""), true)
