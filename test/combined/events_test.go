@@ -47,7 +47,7 @@ func (w *world) readEvents() {
 		line := w.timeline(e.Subject)
 		line.events = append(line.events, e)
 		switch word, from := strings.TrimPrefix(e.Type, "sandbox."), line.state; word {
-		case "updated":
+		case "updated", "incident":
 		case "snapshotted":
 			w.check(unless(slices.Contains(w.events.snapshots, e.Detail["snapshot_id"]), "an event of %s names a snapshot that no caller got", e.Subject))
 		default:
