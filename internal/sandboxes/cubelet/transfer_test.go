@@ -229,29 +229,31 @@ func TestAutosaveIncludesVolumesAndSurvivesFailedInstalls(t *testing.T) {
 	b.mustHaveNoVolumes()
 }
 
-func TestAnAutosaveOfARecordingMarksItsEgressLog(t *testing.T) {
+// The autosave lacks the latest misses, so the list must not pass for a clean one. For another host, the master notes the loss.
+func TestAReturnToAnAutosaveIsAnIncident(t *testing.T) {
 	t.Parallel()
-	a, b, store := newFixture(t), newFixture(t).open().withImage(), newStateStore(t)
+	a, store := newFixture(t), newStateStore(t)
 	a.cfg.Cubelet.OnStop = "keep"
 	r := volumeRequest("runsc", id.New(sandbox.VolumePrefix), true)
 	r.Volumes[0].Target, r.Downloads = "", &hostpb.Downloads{Task: "task"}
 	box := a.open().withImage().create(r).GetSandboxId()
-	wantMark := func(f *fixture, when string, want bool) {
-		log, err := f.host.GetEgressLog(f.ctx(), &hostpb.GetEgressLogRequest{SandboxId: box})
+	incidents := func() []*hostpb.Incident {
+		found, err := a.host.GetIncidents(a.ctx(), &hostpb.GetIncidentsRequest{SandboxId: box})
 		check(t, err)
-		if got := len(log.GetEntries()) == 1 && log.GetEntries()[0].GetDownload() == "failed"; got != want {
-			t.Errorf("%s, the log is %v", when, log)
-		}
+		return found.GetIncidents().GetList()
 	}
 	check(t, a.pause(box, 2, false))
 	check(t, a.resume(box, 3))
-	wantMark(a, "after a pause", false)
-	check(t, store.install(b, store.upload(a, transfer.Autosave, box, 3), 3))
-	wantMark(b, "on another host", true)
+	if got := incidents(); len(got) > 0 {
+		t.Errorf("after a pause, the incidents are %v", got)
+	}
+	store.upload(a, transfer.Autosave, box, 3)
 	a.losePower(box)
-	wantMark(a.open(), "after a power loss", true)
+	a.open()
+	if got := incidents(); len(got) != 1 || got[0].GetKind() != string(sandbox.IncidentCrash) {
+		t.Errorf("after a power loss, the incidents are %v", got)
+	}
 	a.delete(box)
-	b.delete(box)
 }
 
 func TestSandboxMovesToAHostThatRejectedItsCreate(t *testing.T) {
