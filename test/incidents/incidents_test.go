@@ -119,7 +119,7 @@ func TestEachIncidentIsListed(t *testing.T) {
 		w := world{w.For(t), w.outside}
 		id, offline := w.create("--replay", "recording"), w.create()
 		w.shell(id, rig.Download+"-unknown")
-		testkit.Eventually(t, "an event, although nobody asks for the list", func() bool {
+		testkit.Eventually(t, "an event, although no client reads the list", func() bool {
 			return strings.Contains(w.Must("events", id, "-o", "json"), client.IncidentDownloadMissed)
 		})
 		w.Process("up").Kill()

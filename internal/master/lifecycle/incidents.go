@@ -26,7 +26,7 @@ import (
 )
 
 // A host notices most incidents, and keeps a list of its own. The master merges that list into the database when
-// somebody asks for it, when a report of the sandbox shows that it has changed, and before the host gives the sandbox up.
+// a client requests it, when a report of the sandbox shows that it has changed, and before the host gives the sandbox up.
 
 // serveIncidents returns a sandbox's list, with all that its host has noticed until now.
 func (svc *Service) serveIncidents(r *http.Request) (resp client.IncidentsResponse, err error) {

@@ -18,7 +18,7 @@ import (
 const (
 	// saveIncidentsInterval is how much a killed cubelet may forget.
 	saveIncidentsInterval = 250 * time.Millisecond
-	// limitsInterval is how soon a limit is noticed that a sandbox reaches while no command ends and nobody asks.
+	// limitsInterval is the time between checks of all limits. The end of a command and a read of the list also check them.
 	limitsInterval = 20 * time.Second
 	// lastLookTimeout bounds how long a frozen sandbox delays its delete.
 	lastLookTimeout = 500 * time.Millisecond
