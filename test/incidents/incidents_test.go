@@ -4,6 +4,8 @@ package incidents_test
 import (
 	"bufio"
 	"cmp"
+	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -148,5 +150,24 @@ func TestALostHostIsAnIncident(t *testing.T) {
 	found, err := c.Master.SandboxIncidents(t.Context(), id, true)
 	if err != nil || len(found.List) != 1 || found.List[0].Kind != client.IncidentHostLost || found.Incomplete == "" {
 		t.Errorf("got %+v (%v)", found, err)
+	}
+}
+
+func TestARestartTouchesOnlyThoseThatLookedUpAName(t *testing.T) {
+	tier.Long(t)
+	c := cluster.Start(t, cluster.Options{})
+	c.AddTemplate("base", service.GitImage(t, c.Registry))
+	w := world{Cluster: c}
+	quiet, asking := w.create("--allow-internet-access"), w.create("--allow-internet-access")
+	w.shell(asking, "while sleep 0.1; do git ls-remote http://name.test; done >/dev/null 2>&1 &")
+	c.Process("up").Kill()
+	testkit.Eventually(t, "the rules note a query that nothing answers", func() bool {
+		rules, err := exec.CommandContext(t.Context(), "nft", "list", "sets").Output()
+		return err == nil && regexp.MustCompile(`set unanswered \{[^}]*elements`).Match(rules)
+	})
+	c.Up()
+	w.wantKinds(t, quiet)
+	if info := c.Must("sandbox", "info", asking); !strings.Contains(info, "resolver was restarted") {
+		t.Errorf("the info lacks the incident:\n%s", info)
 	}
 }

@@ -22,7 +22,6 @@ const longMerge = 30 * time.Second
 // trial reads the incidents of a container that this server's clients have used, and merges its downloads.
 // The server cannot tell an agent's turn from the tests, nor a pass from a failure, so every incident counts.
 type trial struct {
-	began time.Time
 	c     *container
 	task  string // of its recording, if it has one
 	part  string // its temporary volume, if it records and this server has created it
@@ -42,7 +41,7 @@ func (s *Server) beginTrial(c *container, part string) {
 	if s.trials[c.id] != nil && part == "" {
 		return
 	}
-	t := &trial{began: time.Now(), c: c, part: part, misses: map[string]bool{}}
+	t := &trial{c: c, part: part, misses: map[string]bool{}}
 	for _, m := range c.sandbox.NamedVolumes {
 		if m.Downloads != nil {
 			t.task = m.Downloads.Task
@@ -102,7 +101,6 @@ func (t *trial) readLocked(limit time.Duration) {
 	for _, i := range incidents.List {
 		text := i.String()
 		switch {
-		case t.passedBy(i, incidents.Now):
 		case i.Kind != client.IncidentDownloadMissed:
 			causes = append(causes, text+remedies[i.Kind])
 		case !t.misses[text]:
@@ -116,18 +114,6 @@ func (t *trial) readLocked(limit time.Duration) {
 	if len(causes) > 0 {
 		t.spoil(errors.New(strings.Join(causes[:min(len(causes), maxNamedIncidents)], "; ")))
 	}
-}
-
-// passedBy reports whether the host's network was restarted while the container stood still, before this server first used it.
-func (t *trial) passedBy(i client.Incident, hostNow string) bool {
-	first, errFirst := time.Parse(time.RFC3339, i.FirstAt)
-	last, errLast := time.Parse(time.RFC3339, i.LastAt)
-	now, errNow := time.Parse(time.RFC3339, hostNow)
-	if cmp.Or(errFirst, errLast, errNow) != nil || i.Kind != client.IncidentResolver && i.Kind != client.IncidentEgressProxy {
-		return false
-	}
-	state := t.c.current()
-	return now.Sub(last) > time.Since(t.began) && (last.Before(state.StartedAt) || !state.Running && first.After(state.FinishedAt))
 }
 
 const maxNamedIncidents = 5

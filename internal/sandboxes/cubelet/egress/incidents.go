@@ -48,7 +48,7 @@ func (m *Manager) Dismiss(n network.Network) {
 	}
 }
 
-// NoteRestart records that the sandbox on n has run while its host's proxy and resolver did not.
+// NoteRestart records that the sandbox on n has run while its host's proxy did not, or has asked its resolver in vain.
 func (m *Manager) NoteRestart(n network.Network) {
 	a := m.find(n.IP)
 	if a == nil {
@@ -57,8 +57,8 @@ func (m *Manager) NoteRestart(n network.Network) {
 	switch policy := *a.policy.Load(); {
 	case network.Proxied(policy):
 		m.record(n.IP, []egressproxy.Entry{egressproxy.Outage()})
-	case policy.UsesResolver() && !policy.DeniesAll():
-		detail := "the host's resolver was restarted, so lookups may have failed"
+	case policy.UsesResolver() && !policy.DeniesAll() && m.nets.LostQueries(n):
+		detail := "a lookup failed while the host's resolver was restarted"
 		m.incidents.Add(a.owner(), sandbox.NewIncident(sandbox.IncidentResolver, detail, time.Now()))
 	}
 }

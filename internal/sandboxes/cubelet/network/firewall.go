@@ -34,6 +34,8 @@ const admit = "meta pkttype set host accept"
 // The egress proxy checks the addresses that it dials, but cannot see where the
 // host's DNAT then sends them. The chain "translated" checks that. Each port has
 // its own jump, because nft 1.0.6 lists a set of them in a form that it cannot load.
+//
+// The set "unanswered" has the links whose queries found no resolver: see LostQueries.
 var rules = template.Must(template.New("nft").Parse(`
 table inet {{.Table}}
 delete table inet {{.Table}}
@@ -52,6 +54,9 @@ table inet {{.Table}} {
 	}
 	set proxied {
 		type ifname;
+	}
+	set unanswered {
+		type iface_index; flags dynamic, timeout; timeout 1d;
 	}
 	chain dns {
 		type nat hook prerouting priority -110; policy accept;
@@ -74,6 +79,7 @@ table inet {{.Table}} {
 		{{with .Plane}}meta l4proto { tcp, udp } ip daddr . th dport { {{.}} } goto refuse{{end}}
 		{{with .Control}}ip daddr { {{$.Private}} } meta l4proto { tcp, udp } th dport { {{.}} } goto refuse{{end}}
 		iifname vmap @policies
+		ip daddr {{.Gateway}} meta l4proto { tcp, udp } th dport {{.Port}} update @unanswered { iif }
 		goto refuse
 	}
 	chain refuse {
@@ -95,6 +101,11 @@ table inet {{.Table}} {
 		type filter hook output priority 10; policy accept;
 		ct state new ct status dnat {{.ProxyOwner}} meta l4proto tcp ct original proto-dst 80 jump translated
 		ct state new ct status dnat {{.ProxyOwner}} meta l4proto tcp ct original proto-dst 443 jump translated
+	}
+	chain closed {
+		type filter hook output priority 11; policy accept;
+		oifname "{{.Links}}*" icmp type destination-unreachable icmp code port-unreachable update @unanswered { oif }
+		oifname "{{.Links}}*" tcp sport {{.Port}} tcp flags & rst == rst update @unanswered { oif }
 	}
 	chain translated {
 		ip daddr { {{.Never}} } reject with tcp reset
@@ -136,6 +147,7 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 	_, mtu := uplink()
 	p.mtu.Store(mtu)
 	p.watch.close()
+	p.unansweredBefore = p.unanswered()
 	var err error
 	if p.watch, err = watchTable(p.table()); err == nil {
 		err = p.nft(ctx, &script, "-f", "-")

@@ -72,6 +72,8 @@ type Pool struct {
 	packets  *packetLog  // set by Open
 	recovery recovery
 
+	unansweredBefore []int // the set "unanswered" that Open has replaced
+
 	mu       sync.Mutex
 	used     map[int]bool
 	hasRules map[int]bool // slots that may have their own chain
