@@ -32,6 +32,13 @@ type Container struct {
 	// NoStart runs neither the start command nor the template's readiness probe. It excludes Command and Args.
 	NoStart bool `json:"no_start,omitempty"`
 
+	// Hostname has up to 64 letters, digits, dots, hyphens and underscores. By default it is the sandbox's ID. Copies do not inherit it.
+	Hostname string `json:"hostname,omitempty"`
+	// Tmpfs mounts empty file systems, whose files count as memory, at up to 32 paths. Each value has Docker's options, such as "size=64m,exec".
+	Tmpfs map[string]string `json:"tmpfs,omitempty" max:"32"`
+	// MaxProcesses limits the number of processes, or is 0. Except under gVisor, threads count too.
+	MaxProcesses int64 `json:"max_processes,omitempty"`
+
 	WorkingDir string     `json:"working_dir,omitempty"` // replaces the template's working directory
 	DNS        *DNSConfig `json:"dns_config,omitempty"`  // replaces the template's resolver settings
 	RLimit     *RLimit    `json:"r_limit,omitempty"`     // replaces the template's limits of each process

@@ -73,6 +73,7 @@ type Sandbox struct {
 	ShmBytes     int64              `json:"shm_bytes,omitempty"`            // size of /dev/shm; set only when one sandbox is inspected
 	StartExit    *StartExit         `json:"start_exit,omitempty"`           // how the start command exited, if it has; set only when one sandbox is inspected
 	E2B          *E2BOptions        `json:"e2b,omitempty"`                  // the E2B options of its create; set only when one sandbox is inspected
+	Annotations  map[string]string  `json:"annotations,omitempty"`          // those of its create; set only when one sandbox is inspected with its tokens
 	// Durable describes its copy in the object store. It is nil if there is none.
 	Durable *Durability `json:"durable,omitempty"`
 }

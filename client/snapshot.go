@@ -151,6 +151,14 @@ type CommitRequest struct {
 	SandboxID  string `json:"sandbox_id,omitempty"`  // the sandbox's ID
 	SnapshotID string `json:"snapshot_id,omitempty"` // the snapshot's ID or name
 	Alias      string `json:"alias,omitempty"`       // a name for the template, which moves from any other template when this one is ready
+	// Image replaces the configuration of the source's image, and the start command, variables, directory and probe of its template.
+	Image *CommitImage `json:"image,omitempty"`
+}
+
+// CommitImage describes the image that a commit makes.
+type CommitImage struct {
+	Config  string   `json:"config" api:"required"`       // the object "config" of an OCI image's configuration, in JSON
+	Exclude []string `json:"exclude,omitempty" max:"256"` // absolute paths that are left out, with all that is below them
 }
 
 // Commit submits the build of a template from a sandbox or a snapshot, and

@@ -30,6 +30,11 @@ type Template struct {
 	Replicas      []Replica     `json:"replicas,omitempty"`        // its copies on hosts
 	CreateRequest any           `json:"create_request,omitempty"`  // its stored settings; only with include_request
 
+	SizeBytes int64    `json:"size_bytes,omitempty"` // the size of its artifact
+	Tags      []string `json:"tags,omitempty"`       // the NAME:TAG references that the caller's tenant has given to it
+	// IsImage is set if it stands for a container image, and has no start command or probe of its own: it was built for a pull or
+	// a create from an image, with [BuildSpec.AsImage], or with [CommitRequest.Image].
+	IsImage bool `json:"is_image,omitempty"`
 	// RequestedAlias is the alias that a running or failed build has asked for. A template gets its alias only when it is ready.
 	RequestedAlias string `json:"requested_alias,omitempty"`
 
@@ -42,7 +47,9 @@ type TemplateImage struct {
 	User                 string            `json:"user,omitempty"`                  // as after USER; empty means root
 	Users                map[string]uint32 `json:"users,omitempty"`                 // up to 500 uids by name; only if a build made the image
 	DevcontainerMetadata string            `json:"devcontainer_metadata,omitempty"` // the label devcontainer.metadata
-	// HealthCheck is the HEALTHCHECK of a converted image, which sandboxes do not run. That of a Dockerfile becomes the template's probe instead.
+	Labels               map[string]string `json:"labels,omitempty"`                // the image's labels, unless a build without [BuildSpec.AsImage] made it
+	StopSignal           string            `json:"stop_signal,omitempty"`           // its STOPSIGNAL, with the same exception
+	// HealthCheck is the HEALTHCHECK of a converted image, which sandboxes do not run. That of a Dockerfile becomes the template's probe instead, except with [BuildSpec.AsImage].
 	HealthCheck *HealthCheck `json:"health_check,omitempty"`
 }
 

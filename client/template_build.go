@@ -41,6 +41,9 @@ type BuildSpec struct {
 	// WholeContext declares that Context has all files, and not only those that the Dockerfile
 	// names. The ONBUILD triggers of a base image may read it only then.
 	WholeContext bool `json:"whole_context,omitempty"`
+	// AsImage gives a template like that of a converted image. It keeps LABEL, STOPSIGNAL and HEALTHCHECK for clients, and has no probe.
+	AsImage bool              `json:"as_image,omitempty"`
+	Labels  map[string]string `json:"labels,omitempty" max:"1000"` // with AsImage: added to those of the image
 
 	From  string      `json:"from,omitempty"`             // the base, as after FROM
 	Steps []BuildStep `json:"steps,omitempty" max:"1000"` // the steps to apply to From

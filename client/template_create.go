@@ -37,6 +37,7 @@ type FromImageRequest struct {
 	TemplateID        string             `json:"template_id,omitempty"`                       // rejected: the server assigns the ID
 	Wait              bool               `json:"wait,omitempty"`                              // ignored: poll the job instead
 	Build             *BuildSpec         `json:"build,omitempty"`                             // set by the server for a BuildRequest; rejected in a request
+	Commit            *CommitImage       `json:"commit,omitempty"`                            // set by the server for a CommitRequest; rejected in a request
 	BuildSecrets      map[string][]byte  `json:"-"`                                           // set by the server from BuildRequest.Secrets
 }
 

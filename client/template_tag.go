@@ -18,7 +18,7 @@ type TemplateTag struct {
 
 // TagRequest names the tags to assign or remove.
 type TagRequest struct {
-	Name string   `json:"name" api:"required"`           // the part before the colon, in the form of an alias
+	Name string   `json:"name" api:"required"`           // the part before the colon, such as app or registry.example/team/app
 	Tags []string `json:"tags" api:"required" max:"100"` // up to 100 tags
 	// TemplateID is the ID, alias or tag of the template to assign the tags to. If that is still
 	// being built, they move to it when it is ready, unless a later request has taken them.

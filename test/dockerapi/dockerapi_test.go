@@ -65,11 +65,12 @@ func script(t *testing.T, name string) string {
 // TestClients runs each case of the scripts in testdata.
 func TestClients(t *testing.T) {
 	for _, driver := range []string{"runsc", "oci"} {
-		t.Run(driver, func(t *testing.T) { testClients(t, newWorld(t, cluster.Options{Driver: driver})) })
+		t.Run(driver, func(t *testing.T) { testClients(t, driver) })
 	}
 }
 
-func testClients(t *testing.T, w world) {
+func testClients(t *testing.T, driver string) {
+	w := newWorld(t, cluster.Options{Driver: driver})
 	w.Must("tpl", "create-from-image", "--image", w.entry, "--alias", "app", "--cpu", "200m", "--memory", "192Mi")
 	d := dockerrig.Serve(t, w.Cluster, append([]string{"--pull", w.image, "--ignore-cap", "SYS_ADMIN"}, small...)...)
 	cases, err := d.Command("bash", script(t, "cli.sh"), "list").Output()
@@ -78,5 +79,6 @@ func testClients(t *testing.T, w world) {
 		t.Run(name, func(t *testing.T) { w.run(t, d.Command("bash", script(t, "cli.sh"), name)) })
 	}
 	t.Run("python", func(t *testing.T) { w.run(t, d.Python(script(t, "library.py"))) })
+	t.Run("signals from inside", func(t *testing.T) { testSignalsFromInside(t, w, driver) })
 	w.Eventually("the removal of all containers", func() bool { return d.Must("ps", "-aq") == "" })
 }

@@ -64,22 +64,31 @@ func (w world) sandboxOf(t *testing.T, container string) client.Sandbox {
 func TestSessions(t *testing.T) {
 	shared := newWorld(t, cluster.Options{Roles: cluster.SandboxRoles, Env: []string{"PADDOCK_TENANT_REGISTRIES=127.0.0.1:*"}})
 	for name, test := range map[string]func(*testing.T, world){
-		"a lost sandbox":             testLostSandbox,
-		"a crash":                    testCrash,
-		"two servers":                testTwoServers,
-		"restarts":                   testRestarts,
-		"a full quota":               testFullQuota,
-		"a client gives up":          testClientGivesUp,
-		"renewal":                    testRenewal,
-		"the command's end":          testCommandsEnd,
-		"a half-created container":   testHalfCreated,
-		"a shared failure":           testSharedFailure,
-		"early failures":             testEarlyFailures,
-		"an abandoned removal":       testAbandonedRemoval,
-		"the status after a removal": testStatusAfterRemoval,
-		"an exec during the exit":    testExecDuringExit,
-		"a removal during a read":    testRemovalDuringRead,
-		"the socket's permissions":   testSocketIsPrivateAtOnce,
+		"a lost sandbox":               testLostSandbox,
+		"a crash":                      testCrash,
+		"two servers":                  testTwoServers,
+		"restarts":                     testRestarts,
+		"a full quota":                 testFullQuota,
+		"a client gives up":            testClientGivesUp,
+		"renewal":                      testRenewal,
+		"the command's end":            testCommandsEnd,
+		"a half-created container":     testHalfCreated,
+		"a shared failure":             testSharedFailure,
+		"early failures":               testEarlyFailures,
+		"an abandoned removal":         testAbandonedRemoval,
+		"the status after a removal":   testStatusAfterRemoval,
+		"an exec during the exit":      testExecDuringExit,
+		"a removal during a read":      testRemovalDuringRead,
+		"refusals":                     testRefusals,
+		"a stale socket":               testStaleSocket,
+		"a stopped container":          testStoppedContainer,
+		"an abandoned container":       testAbandonedContainer,
+		"a watcher":                    testWatcherRemovesNothing,
+		"an image in use":              testImageInUse,
+		"a conflict in a mount":        testMountConflict,
+		"a crash with a mount":         testMountAfterCrash,
+		"the mounts of another server": testMountsOfAnotherServer,
+		"the socket's permissions":     testSocketIsPrivateAtOnce,
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := shared
@@ -161,7 +170,7 @@ func testTwoServers(t *testing.T, w world) {
 
 // Streams that are blocked on their clients go on after a crash of the master or of the cubelet.
 func testRestarts(t *testing.T, w world) {
-	const lines = 2_000_000 // more than a log holds
+	const lines = 2_000_000 // more than any buffer holds
 	var want strings.Builder
 	for n := 2; n <= lines; n++ {
 		want.WriteString(strconv.Itoa(n) + "\n")

@@ -81,7 +81,9 @@ func Serve(tb testing.TB, c *cluster.Cluster, flags ...string) *Daemon {
 		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended
 		return cmd.Wait()
 	})
-	line, _ := bufio.NewReader(stdout).ReadString('\n') // an error leaves the line incomplete
+	printed := bufio.NewReader(stdout)
+	line, _ := printed.ReadString('\n') // an error leaves the line incomplete
+	builder, _ := printed.ReadString('\n')
 	host, ok := strings.CutPrefix(strings.TrimSpace(line), "export DOCKER_HOST=")
 	if !ok {
 		tb.Fatalf("paddock docker printed %q and ended with %v:\n%s", line, stop(), &stderr)
@@ -93,15 +95,17 @@ func Serve(tb testing.TB, c *cluster.Cluster, flags ...string) *Daemon {
 			tb.Logf("paddock docker:\n%s", &stderr)
 		}
 	})
-	return &Daemon{Host: host, PID: cmd.Process.Pid, tb: tb, env: ClientEnv(tb)}
+	return &Daemon{Host: host, PID: cmd.Process.Pid, tb: tb, env: append(ClientEnv(tb), strings.Fields(strings.TrimPrefix(builder, "export "))...)}
 }
 
-// ClientEnv returns an environment with an empty home directory, in which `docker` is Debian's CLI. Its DOCKER_HOST
+// ClientEnv returns an environment with an empty home directory, in which `docker` is Debian's CLI, with its plugins. Its DOCKER_HOST
 // names a socket that does not exist, so that no client falls back to the Docker of the machine.
 func ClientEnv(tb testing.TB) []string {
 	tb.Helper()
 	home := tb.TempDir()
-	unpack(tb, home, "./usr/bin/docker")
+	unpack(tb, home, "./usr/bin/docker", "./usr/libexec/docker/cli-plugins")
+	testkit.Must(tb, os.Mkdir(home+"/.docker", 0o755))
+	testkit.Must(tb, os.Symlink(home+"/usr/libexec/docker/cli-plugins", home+"/.docker/cli-plugins"))
 	path := home + "/usr/bin:" + filepath.Dir(service.Python(tb)) + ":/usr/bin:/bin"
 	return []string{"PATH=" + path, "HOME=" + home, "LANG=C.UTF-8", "DOCKER_HOST=unix://" + home + "/absent"}
 }

@@ -139,6 +139,7 @@ func (d disturbed) check(t *testing.T, injection incidents.Injection, volume str
 		case injection.Kind != "" && failed && strings.Contains(got, injection.Kind):
 		case injection.Kind == "" && failed && got == "0", !injection.Fatal && !failed && got == "1":
 		case injection.Kind == client.IncidentHostDiskFull && voided: // The harness's own files cannot be written either.
+		case injection.Kind == client.IncidentHostDiskFull && got == "1": // A trial that ends frees room, so a slower one's write may succeed.
 		default:
 			t.Errorf("under %s, the trial that %s got: %s", harness, name, got)
 		}

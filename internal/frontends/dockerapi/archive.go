@@ -3,25 +3,28 @@ package dockerapi
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/bzip2"
 	"compress/gzip"
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"hash"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/therootcompany/xz"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/compression"
 	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
 )
-
-// maxMemoryUpload is the largest archive that waits in memory, instead of a file, until the sandbox has it.
-const maxMemoryUpload = 256 << 10
 
 // explainPath translates the guest's error about a request's path.
 func explainPath(r request, err error) error {
@@ -31,6 +34,11 @@ func explainPath(r request, err error) error {
 	return err
 }
 
+// exchange is that of the guest, for a sandbox that may be asleep.
+func (c *container) exchange(ctx context.Context, method, path string, body *io.SectionReader, receive func(io.Reader) error) error {
+	return c.reach(ctx, func() error { return c.guest.exchange(ctx, method, path, body, receive) })
+}
+
 func pathQuery(r request) url.Values { return url.Values{"path": {r.param("path")}} }
 
 // stat puts the description of a request's path in the response's header.
@@ -38,8 +46,11 @@ func (c *container) stat(w http.ResponseWriter, r request) error {
 	if r.param("path") == "" {
 		return invalid("bad parameter: path cannot be empty")
 	}
+	if err := c.syncMounts(false); err != nil {
+		return err
+	}
 	var stat containerlink.Stat
-	err := c.guest.exchange(r.Context(), http.MethodGet, containerlink.PathStat+"?"+pathQuery(r).Encode(), nil, decodeInto(&stat))
+	err := c.exchange(r.Context(), http.MethodGet, containerlink.PathStat+"?"+pathQuery(r).Encode(), nil, decodeInto(&stat))
 	if err := c.settle(r.Context(), err); err != nil {
 		return explainPath(r, err)
 	}
@@ -57,7 +68,7 @@ func (c *container) serveDownload(w http.ResponseWriter, r request) error {
 	}
 	w.Header().Set("Content-Type", "application/x-tar")
 	d := &download{to: w, sum: sha256.New()}
-	err := c.guest.exchange(r.Context(), http.MethodGet, containerlink.PathArchive+"?"+pathQuery(r).Encode(), nil, func(archive io.Reader) error {
+	err := c.exchange(r.Context(), http.MethodGet, containerlink.PathArchive+"?"+pathQuery(r).Encode(), nil, func(archive io.Reader) error {
 		checked, to := io.Pipe()
 		defer checked.Close()
 		go func() { _ = to.CloseWithError(copyArchive(to, archive, topName(r.param("path")))) }()
@@ -67,6 +78,9 @@ func (c *container) serveDownload(w http.ResponseWriter, r request) error {
 		err = c.settle(r.Context(), err)
 	}
 	if err != nil && d.sent > 0 {
+		if _, refused := errors.AsType[guestError](err); refused {
+			c.s.Warn("docker cp from container " + c.name + " failed: " + err.Error())
+		}
 		panic(http.ErrAbortHandler) // The client must not take a part for the whole archive.
 	}
 	return explainPath(r, err)
@@ -107,13 +121,16 @@ func (d *download) Write(data []byte) (int, error) {
 }
 
 func (c *container) serveUpload(w http.ResponseWriter, r request) error {
-	archive, discard, err := spool(r.Body)
-	if err != nil {
+	var archive spool
+	defer archive.discard()
+	if err := spoolArchive(&archive, r.Body); err != nil {
 		return err
 	}
-	defer discard()
 	if r.param("path") == "" {
 		return invalid("bad parameter: path cannot be empty")
+	}
+	if err := cmp.Or(c.checkUpload(r.param("path")), c.syncMounts(false)); err != nil {
+		return err
 	}
 	q := pathQuery(r)
 	if r.flag("noOverwriteDirNonDir") {
@@ -122,50 +139,38 @@ func (c *container) serveUpload(w http.ResponseWriter, r request) error {
 	if r.flag("copyUIDGID") && c.Config.User != "" {
 		q.Set("user", c.Config.User)
 	}
-	err = c.guest.exchange(r.Context(), http.MethodPut, containerlink.PathArchive+"?"+q.Encode(), archive, decodeInto(nil))
-	return explainPath(r, c.settle(r.Context(), err))
+	err := c.exchange(r.Context(), http.MethodPut, containerlink.PathArchive+"?"+q.Encode(), archive.from(0), decodeInto(nil))
+	return cmp.Or(explainPath(r, c.settle(r.Context(), err)), c.syncMounts(false))
 }
 
-// spool decompresses an upload and keeps it, so that it can be sent again after a lost connection.
-func spool(body io.Reader) (archive *io.SectionReader, discard func(), err error) {
-	plain, err := decompress(body)
-	var head []byte
-	if err == nil {
-		head, err = io.ReadAll(io.LimitReader(plain, maxMemoryUpload))
-	}
-	if err != nil {
-		return nil, nil, invalid("read the archive: %v", err)
-	}
-	if len(head) < maxMemoryUpload {
-		return io.NewSectionReader(bytes.NewReader(head), 0, int64(len(head))), func() {}, nil
-	}
-	file, err := os.CreateTemp("", "paddock-docker-upload-")
-	if err != nil {
-		return nil, nil, err
-	}
-	_ = os.Remove(file.Name()) // Windows removes no open file, so discard tries again
-	discard = func() {
-		_ = file.Close()
-		_ = os.Remove(file.Name())
-	}
-	size, err := io.Copy(file, io.MultiReader(bytes.NewReader(head), plain))
-	if err != nil {
-		discard()
-		return nil, nil, errorf(http.StatusInternalServerError, "store the archive in %s: %v", os.TempDir(), err)
-	}
-	return io.NewSectionReader(file, 0, size), discard, nil
-}
-
-func decompress(body io.Reader) (io.Reader, error) {
+// spoolArchive decompresses an archive and keeps it, so that it can be read again. The caller must discard the spool, even after an error.
+func spoolArchive(to *spool, body io.Reader) (err error) {
 	r := bufio.NewReader(body)
+	var plain io.Reader = r
 	switch compression.Peek(r) {
 	case compression.None:
-		return r, nil
 	case compression.Gzip:
-		return gzip.NewReader(r)
+		plain, err = gzip.NewReader(r)
 	case compression.Bzip2:
-		return bzip2.NewReader(r), nil
-	default:
-		return nil, refuse("archives in xz or zstd", "use gzip, bzip2 or no compression")
+		plain = bzip2.NewReader(r)
+	case compression.XZ:
+		plain, err = xz.NewReader(r, xz.DefaultDictMax)
+	case compression.Zstd:
+		plain, err = zstd.NewReader(r, zstd.WithDecoderConcurrency(1)) // which starts no goroutine
 	}
+	if err == nil {
+		_, err = io.Copy(to, plain)
+	}
+	if err == nil && to.size%tarBlock == 0 { // Docker accepts an archive that lacks its trailer.
+		_, err = to.Write(make([]byte, 2*tarBlock))
+	}
+	if _, local := errors.AsType[*fs.PathError](err); local {
+		return errorf(http.StatusInternalServerError, "store the archive in %s: %v", os.TempDir(), err)
+	}
+	if err != nil {
+		return invalid("read the archive: %v", err)
+	}
+	return nil
 }
+
+const tarBlock = 512 // bytes

@@ -25,22 +25,23 @@ type container struct {
 	details  // these two are set by load
 	hostname string
 
-	starting sync.Mutex // held during a start
+	starting sync.Mutex // held during a start or a restart
+	ending   sync.Mutex // held while the end of a run is examined
+	mirrors  *mirrors   // nil unless this server has created the container, and that has bind mounts
+	rest     rest
 
-	mu       sync.Mutex
-	changed  chan struct{} // closed and replaced at each change
-	state    containerlink.State
-	ports    *publishedPorts // nil unless this server started the current run
-	execs    int             // in progress
-	removing bool            // this server has begun to remove it
-	deleting bool            // and has asked the master to delete its sandbox
-	removed  bool
-	failure  error // how Paddock has failed it
-	used     bool  // a client of this server has done more than look at it
+	mu      sync.Mutex
+	changed chan struct{} // closed and replaced at each change
+	phase   phase
+	cause   error // how Paddock has failed it
+	state   containerlink.State
+	ports   *publishedPorts // nil unless this server started the current run
+	execs   int             // in progress
+	readers int             // of this server, which have output to fetch
 }
 
 func (s *Server) newContainer(sandbox *client.Sandbox) *container {
-	c := &container{s: s, id: sandbox.Labels[labelID], name: sandbox.Labels[labelName], sandbox: sandbox, changed: make(chan struct{})}
+	c := &container{s: s, id: sandbox.Labels[labelID], name: sandbox.Labels[labelName], sandbox: sandbox, changed: make(chan struct{}), phase: lifecycle.Initial()}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.guest = newGuest(c.ctx, s.API, sandbox)
 	return c
@@ -49,7 +50,7 @@ func (s *Server) newContainer(sandbox *client.Sandbox) *container {
 // connect makes the first call of the guest, whose response describes the container.
 func (c *container) connect(ctx context.Context, path string, in any) error {
 	var record containerlink.Record
-	err := c.guest.call(ctx, path, in, &record)
+	err := c.reach(ctx, func() error { return c.guest.call(ctx, path, in, &record) })
 	switch {
 	case err == nil:
 		return c.load(record)
@@ -64,7 +65,7 @@ func (c *container) load(record containerlink.Record) error {
 	if digest(record.Spec.Details) != c.id || json.Unmarshal(record.Spec.Details, &c.details) != nil {
 		return fault.New(fault.RuntimeFailed, "sandbox %s does not hold container %s", c.sandbox.SandboxID, c.name)
 	}
-	c.hostname = record.Hostname
+	c.hostname = cmp.Or(c.Config.Hostname, record.Hostname)
 	c.state = record.State
 	return nil
 }
@@ -82,7 +83,7 @@ func (c *container) update(change func()) {
 func (c *container) await(ctx context.Context, ready func() bool) error {
 	for {
 		c.mu.Lock()
-		done, changed, err := c.failure == nil && ready(), c.changed, c.unusable()
+		done, changed, err := !c.phase.isFailure() && ready(), c.changed, c.unusable()
 		c.mu.Unlock()
 		if done {
 			return nil
@@ -101,9 +102,9 @@ func (c *container) await(ctx context.Context, ready func() bool) error {
 // unusable returns the error of every call on a container that has failed or is gone. It needs c.mu.
 func (c *container) unusable() error {
 	switch {
-	case c.failure != nil:
-		return errorf(http.StatusInternalServerError, "Paddock failed container %s, so its results are not valid: %v", c.name, c.failure)
-	case c.removed:
+	case c.phase.isFailure():
+		return errorf(http.StatusInternalServerError, "Paddock failed container %s, so its results are not valid: %v", c.name, c.cause)
+	case c.phase == removed:
 		return noSuchContainer(c.id)
 	}
 	return nil
@@ -113,7 +114,7 @@ func (c *container) unusable() error {
 func (c *container) failed() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.failure == nil {
+	if !c.phase.isFailure() {
 		return nil
 	}
 	return c.unusable()
@@ -122,20 +123,21 @@ func (c *container) failed() error {
 func (c *container) isRemoved() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.removed
+	return c.phase == removed
 }
 
 // use notes that a client depends on the container, so that a failure of it becomes one of the server.
 func (c *container) use() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.used && c.failure != nil {
-		c.s.recordFailure(c.name, c.failure)
-	}
-	if !c.used && !c.removed {
+	switch {
+	case !c.step(onUse):
+	case c.phase == failed:
+		c.s.recordFailure(c.name, c.cause)
+	default:
 		c.s.beginTrial(c, "")
+		c.afterChange()
 	}
-	c.used = true
 	return c.unusable()
 }
 
@@ -143,7 +145,7 @@ func (c *container) use() error {
 func (c *container) awaitsCleanup() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.used && c.unusable() == nil
+	return c.phase == used || c.phase == removing || c.phase == deleting
 }
 
 // lose handles an error after which the container's results cannot be trusted. Unless a client has removed
@@ -153,12 +155,12 @@ func (c *container) lose(cause error) error {
 		return errorf(http.StatusServiceUnavailable, "paddock docker is stopping")
 	}
 	c.mu.Lock()
-	deleting := c.deleting
+	expected := c.phase == deleting || c.phase == discarding
 	c.mu.Unlock()
-	if errors.Is(cause, errRemoved) || deleting && errors.Is(cause, fault.SandboxGone) {
+	if errors.Is(cause, errRemoved) || expected && errors.Is(cause, fault.SandboxGone) {
 		c.forget()
 	}
-	if !deleting && (errors.Is(cause, errRemoved) || errors.Is(cause, fault.SandboxGone)) {
+	if !expected && (errors.Is(cause, errRemoved) || errors.Is(cause, fault.SandboxGone)) {
 		defer c.trial().conclude()
 	}
 	return c.fail(cause)
@@ -167,17 +169,17 @@ func (c *container) lose(cause error) error {
 // fail is the part of lose that also applies while the server is stopping.
 func (c *container) fail(cause error) (err error) {
 	c.update(func() {
-		if c.unusable() == nil {
-			c.failure = cause
-			if c.used {
-				c.s.recordFailure(c.name, cause)
-			}
-			// A server that only looks on may have lost its own connection, which says nothing about the container.
-			if _, shared := errors.AsType[sharedError](cause); c.used && !shared {
+		defer func() { err = c.unusable() }()
+		if !c.step(onFail) {
+			return
+		}
+		// A server that only looks on may have lost its own connection, which says nothing about the container.
+		if c.cause = cause; c.phase == failed {
+			c.s.recordFailure(c.name, cause)
+			if _, shared := errors.AsType[sharedError](cause); !shared {
 				go c.shareFailure(c.s.track())
 			}
 		}
-		err = c.unusable()
 	})
 	c.cancel()
 	return err
@@ -197,7 +199,7 @@ func (c *container) forget() {
 	delete(c.s.containers, c.id)
 	c.s.mu.Unlock()
 	c.update(func() {
-		c.removed = true
+		c.step(onGone)
 		if c.state.Running {
 			c.state = containerlink.State{Version: c.state.Version, Exits: c.state.Exits + 1, ExitCode: *cmp.Or(c.guest.finalCode.Load(), new(exitKilled))}
 		}
@@ -222,26 +224,51 @@ func (c *container) settle(ctx context.Context, err error) error {
 
 // call makes a call of containerlink.
 func (c *container) call(ctx context.Context, path string, in, out any) error {
-	return c.settle(ctx, c.guest.call(ctx, path, in, out))
+	return c.settle(ctx, c.reach(ctx, func() error { return c.guest.call(ctx, path, in, out) }))
 }
 
 // change makes a call whose response is the container's state.
 func (c *container) change(ctx context.Context, path string, in any) (state containerlink.State, err error) {
-	known := c.current().Version
+	known := c.current()
 	if err := c.call(ctx, path, in, &state); err != nil {
 		return state, err
 	}
-	if state.Version < known {
-		return state, c.lose(fault.New(fault.StateConflict, "sandbox %s was restored to an earlier state", c.sandbox.SandboxID))
-	}
-	c.observe(state)
-	return state, nil
+	return state, c.accept(known, state)
 }
 
-// refresh asks the guest for the container's state.
-func (c *container) refresh(ctx context.Context) (containerlink.State, error) {
-	return c.change(ctx, containerlink.PathWatch, containerlink.Watch{Version: -1})
+// accept takes the state that the guest has sent in response to a call that began when another was known.
+func (c *container) accept(known, state containerlink.State) error {
+	if state.Version < known.Version || state.Exits < known.Exits {
+		return c.lose(fault.New(fault.StateConflict, "sandbox %s was restored to an earlier state", c.sandbox.SandboxID))
+	}
+	c.observe(state)
+	return c.failed()
 }
+
+// poll asks for the container's state once its version differs. It does not wake a sandbox whose state is in its labels.
+func (c *container) poll(ctx context.Context, version int64) (state containerlink.State, err error) {
+	known := c.current()
+	err = c.guest.call(ctx, containerlink.PathWatch, containerlink.Watch{Version: version}, &state)
+	sleeper, asleep := errors.AsType[asleepError](err)
+	c.setAsleep(asleep)
+	if !asleep {
+		if err := c.settle(ctx, err); err != nil {
+			return state, err
+		}
+		return state, c.accept(known, state)
+	}
+	state, noted := notedState(sleeper.sandbox)
+	switch state.Version = known.Version; {
+	case noted:
+		return state, c.accept(known, state)
+	case known.Running:
+		return state, c.lose(errExpired)
+	}
+	return known, nil
+}
+
+// refresh asks for the container's state.
+func (c *container) refresh(ctx context.Context) (containerlink.State, error) { return c.poll(ctx, -1) }
 
 // current returns the last known state.
 func (c *container) current() containerlink.State {
@@ -253,29 +280,68 @@ func (c *container) current() containerlink.State {
 // watch follows the container's state for as long as the container lasts.
 func (c *container) watch() {
 	c.observe(c.current())
-	for c.ctx.Err() == nil {
-		if _, err := c.change(c.ctx, containerlink.PathWatch, containerlink.Watch{Version: c.current().Version}); err != nil {
+	for c.await(c.ctx, func() bool { return !c.rest.asleep }) == nil && c.ctx.Err() == nil {
+		if _, err := c.poll(c.ctx, c.current().Version); err != nil {
 			_ = c.lose(err) // later calls report it
 		}
 	}
 }
 
-// observe takes a state from the guest, and does what follows the end of a run.
+// observe takes a state from the guest. Clients learn of the end of a run only after that has been examined.
 func (c *container) observe(state containerlink.State) {
+	var cause error
+	switch {
+	case state.LogError != "":
+		cause = fault.New(fault.OutputLost, "%s", fault.Clip(state.LogError, 500))
+	case state.Exits > c.current().Exits:
+		c.ending.Lock()
+		defer c.ending.Unlock()
+		if known := c.current(); state.Exits > known.Exits {
+			cause = c.examineEnd(known, state)
+		}
+	}
+	if cause != nil {
+		_ = c.lose(cause) // later calls report it
+	}
 	c.update(func() {
-		if c.removed || state.Version < c.state.Version {
-			return
-		}
-		c.state = state
-		if c.ports != nil && c.ports.exits != state.Exits {
-			c.ports.close()
-			c.ports = nil
-		}
-		if c.Host.AutoRemove && state.Exits > 0 && !c.removing {
-			c.removing = true
-			go c.autoRemove(c.s.beginCleanup())
+		if c.phase != removed && state.Version >= c.state.Version && state.Exits >= c.state.Exits {
+			c.state = state
+			c.afterChange()
 		}
 	})
+}
+
+// examineEnd copies back what a run has left in its bind mounts, unless the run would not have ended so under Docker.
+func (c *container) examineEnd(known, state containerlink.State) error {
+	if state.Interrupted && known.Running {
+		return fault.New(fault.RuntimeFailed, "its sandbox %s was restarted from its files", c.sandbox.SandboxID)
+	}
+	if state.StraySignal != 0 && !(state.StraySignal == sigkill && c.ranOutOfMemory()) {
+		return fault.New(fault.RuntimeFailed, "signal %d has ended its main process, which Docker would have protected as PID 1", state.StraySignal)
+	}
+	return c.syncMounts(true)
+}
+
+func (c *container) ranOutOfMemory() bool {
+	usage, _ := retry(c.ctx, patience, func() ([]client.SandboxUsage, error) { // Without an answer, the container fails.
+		return c.s.API.GetSandboxUsage(c.ctx, c.sandbox.SandboxID)
+	})
+	return len(usage) == 1 && usage[0].OOMKills > 0
+}
+
+// afterChange does what follows the end of a run. It needs c.mu.
+func (c *container) afterChange() {
+	if c.ports != nil && c.ports.exits != c.state.Exits {
+		c.ports.close()
+		c.ports = nil
+	}
+	switch {
+	case c.state.Running:
+	case !c.Host.AutoRemove:
+		c.restLater()
+	case c.state.Exits > 0 && c.phase == used:
+		go c.autoRemove(c.s.beginCleanup())
+	}
 }
 
 // status returns Docker's name for a state.

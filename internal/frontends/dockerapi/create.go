@@ -8,7 +8,9 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +36,7 @@ type details struct {
 	ImageID string
 	Config  containerConfig
 	Host    hostConfig
+	Binds   []bind `json:",omitempty"`
 }
 
 func digest(data []byte) string {
@@ -49,10 +52,14 @@ func (s *Server) createContainer(w http.ResponseWriter, r request) error {
 		return invalid("Invalid container name (%.300s), only 2 to %d of [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed", name, maxNameLength)
 	}
 	var body createBody
-	if err := readBody(r, &body); err != nil {
+	unknown, err := readOptions(r, &body)
+	if err = cmp.Or(err, checkBuilder(body.Image)); err != nil {
 		return err
 	}
-	if err := cmp.Or(body.check(), s.checkPlatform(r.param("platform"))); err != nil {
+	if err := s.refuseOptions(slices.Concat(unknown, body.unsupported(), s.checkPlatform(r.param("platform")))); err != nil {
+		return err
+	}
+	if err := body.check(); err != nil {
 		return err
 	}
 	defer s.track()()
@@ -72,24 +79,26 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (c *
 	if err != nil {
 		return nil, err
 	}
-	spec, err := body.inherit(img.config)
+	s.hold(ctx, img)
+	member, joined, err := s.join(ctx, name, body)
 	if err != nil {
 		return nil, err
 	}
-	req, err := s.sandboxRequest(body, img)
+	defer joined()
+	spec, tmpfs, err := body.spec(img)
 	if err != nil {
 		return nil, err
 	}
-	d := details{Nonce: rand.Text(), Created: time.Now().UTC(), ImageID: img.id(), Config: body.containerConfig, Host: body.HostConfig}
-	spec.OpenFiles = d.Host.openFiles()
-	spec.Size = containerlink.Size{Rows: d.Host.ConsoleSize[0], Columns: d.Host.ConsoleSize[1]}
-	if spec.Details, err = json.Marshal(d); err != nil {
-		return nil, err
-	}
-	id := digest(spec.Details)
+	id, req := digest(spec.Details), s.sandboxRequest(body, img, tmpfs)
 	req.RequestID = "docker-" + id[:32]
 	req.Name = sandboxName(name)
-	req.Labels = map[string]string{labelKind: kindCreating, labelID: id, labelName: name}
+	req.Labels = map[string]string{labelKind: kindCreating, labelID: id, labelName: name, labelImage: fault.Clip(body.Image, maxNameLength-len("..."))}
+	if member != "" {
+		req.Labels[labelNetwork] = member
+	}
+	if spec.Lasting {
+		req.Annotations = detailsAnnotations(spec.Details)
+	}
 	var part string
 	defer func() {
 		if c == nil {
@@ -109,19 +118,49 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (c *
 	created.Sandbox.Labels[labelKind] = kindContainer
 	c = s.newContainer(created.Sandbox)
 	err = c.connect(ctx, containerlink.PathCreate, spec)
+	if own := req.Containers[0]; err == nil && (len(spec.Hosts)+len(spec.Mounts)+len(own.Tmpfs) > 0 || own.MaxProcesses > 0 || spec.Check != nil) {
+		err = c.guest.call(ctx, containerlink.PathRest, containerlink.Rest{}, nil) // A host of 0.6.0 ignores those options, and lacks this call.
+	}
+	if len(c.Binds) > 0 {
+		c.mirrors = &mirrors{skipped: map[string]bool{}}
+	}
 	if err == nil { // From now on, other servers list and renew the container.
+		c = s.register(c)
 		_, err = retry(ctx, patience, func() (*client.Sandbox, error) {
 			return s.API.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: created.SandboxID, Labels: c.labels(false)})
 		})
 	}
 	if err != nil {
-		c.cancel()
+		c.forget()
 		s.revoke(ctx, req.RequestID)
 		return nil, err
 	}
-	c = s.register(c)
 	s.beginTrial(c, part)
 	return c, c.use()
+}
+
+// spec completes the options from the image. It returns the container for the guest, and the options of each tmpfs.
+func (b *createBody) spec(img image) (spec containerlink.Spec, tmpfs map[string]string, err error) {
+	if spec, err = b.inherit(img.config); err != nil {
+		return spec, nil, err
+	}
+	h := &b.HostConfig
+	d := details{Nonce: rand.Text(), Created: time.Now().UTC(), ImageID: img.id(), Config: b.containerConfig, Host: *h}
+	if d.Binds, tmpfs, err = h.resolveMounts(); err != nil {
+		return spec, nil, err
+	}
+	spec.Scratch = slices.Sorted(maps.Keys(tmpfs))
+	for _, m := range d.Binds {
+		if spec.Mounts = append(spec.Mounts, m.Mount); h.ReadonlyRootfs && !m.File {
+			tmpfs[m.Target] = "exec"
+		}
+	}
+	spec.OpenFiles, spec.Size = h.openFiles(), containerlink.Size{Rows: h.ConsoleSize[0], Columns: h.ConsoleSize[1]}
+	spec.Shielded, spec.Lasting = h.Init == nil || !*h.Init, !h.AutoRemove
+	if spec.Hosts, err = b.hosts(); err == nil {
+		spec.Details, err = json.Marshal(d)
+	}
+	return spec, tmpfs, err
 }
 
 // revoke removes the sandbox of a create that did not finish, even if that sandbox has yet to be made.
@@ -144,7 +183,7 @@ func (s *Server) explainCreate(ctx context.Context, err error, name string, body
 	case errors.Is(err, fault.TemplateNotFound):
 		return noSuchImage(body.Image)
 	case len(added) > 0 && (errors.Is(err, fault.CapabilityDenied) || errors.Is(err, fault.PermissionDenied) || errors.Is(err, fault.NoHost)):
-		return errorf(http.StatusForbidden, "%v; if the container does not need what it adds, run `paddock docker --ignore-cap %s`", err, strings.Join(added, ","))
+		return refusal{errorf(http.StatusForbidden, "%v; if the container does not need what it adds, run `paddock docker --ignore-cap %s`", err, strings.Join(added, ","))}
 	}
 	return err
 }

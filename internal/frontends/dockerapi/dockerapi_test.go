@@ -3,6 +3,7 @@ package dockerapi
 import (
 	"archive/tar"
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -19,6 +20,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
 )
 
+func bareServer(c Config) *Server {
+	c.Warn = func(string) {}
+	return &Server{Config: c, platform: "linux/amd64", warned: map[string]bool{}, ctx: context.Background()}
+}
+
 // These requests are refused before any call of the master, so the server needs none.
 func TestRefusals(t *testing.T) {
 	const create = "POST /v1.45/containers/create"
@@ -29,11 +35,15 @@ func TestRefusals(t *testing.T) {
 	}{
 		{"GET /v1.46/version", "", 400, "too new"},
 		{"GET /v1.12/version", "", 400, "too old"},
-		{"POST /build", "", 501, "paddock tpl build"},
-		{"POST /containers/x/restart", "", 501, "docker stop"},
+		{"POST /build?version=2", "", 400, "DOCKER_BUILDKIT=0"},
+		{"POST /build?t=UPPER", "", 400, "invalid reference"},
+		{"POST /build?networkmode=host&platform=linux/arm64", "", 400, "--ignore-option network,platform"},
+		{"POST /build", "", 400, "Cannot locate"},
+		{"POST /images/create?fromImage=moby/buildkit&tag=stable", "", 400, "DOCKER_BUILDKIT=0"},
+		{"POST /containers/x/rename", "", 501, "/containers/*/rename"},
 		{"GET /swarm", "", 501, "real Docker engine"},
-		{"GET /volumes/x", "", 404, "docker cp"},
-		{"GET /containers/json?size=1", "", 400, `"size"`},
+		{"GET /volumes/x", "", 404, "no such volume"},
+		{"GET /containers/json?novelty=1", "", 400, "novelty"},
 		{`GET /containers/json?filters={"volume":["x"]}`, "", 400, "filter volume"},
 		{"GET /containers/json?filters=[", "", 400, "invalid filter"},
 		{"POST /images/create?fromSrc=-", "", 400, "fromSrc"},
@@ -41,28 +51,32 @@ func TestRefusals(t *testing.T) {
 		{"POST /exec/x/start", "", 404, "No such exec"},
 		{create + "?name=a/b", `{"Image":"x"}`, 400, "Invalid container name"},
 		{create + "?platform=linux/arm64", `{"Image":"x"}`, 400, "linux/amd64"},
-		{create, `{"Image":`, 400, "invalid JSON"},
-		{create, `{"Image":"x","Cmd":7}`, 400, "invalid JSON"},
+		{create, `{"Image":`, 400, "JSON"},
+		{create, `{"Image":"x","Cmd":7}`, 400, "Cmd"},
 		{create, ``, 400, "no image"},
 		{create, `{"Image":"x","Novelty":true}`, 400, "Novelty"},
-		{create, `{"Image":"x","Volumes":{"/data":{}}}`, 400, "docker cp"},
+		{create, `{"Image":"x","Volumes":{"/data":{}}}`, 400, "--volume /data"},
 		{create, `{"Image":"x","hostconfig":{"privileged":true}}`, 400, "--cap-add"},
-		{create, `{"Image":"x","HostConfig":{"LogConfig":{"Config":{"max-size":"1m"}}}}`, 400, "option Config"},
+		{create, `{"Image":"x","HostConfig":{"LogConfig":{"Config":{"max-size":"1m"}}}}`, 400, "--log-opt max-size=1m"},
 		{create, `{"Image":"x","HostConfig":{"RestartPolicy":{"Name":"always"}}}`, 400, "restart"},
 		{create, `{"Image":"x","HostConfig":{"PortBindings":{"53/udp":[{}]}}}`, 400, "TCP"},
-		{create, `{"Image":"x","HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":"80-90"}]}}}`, 400, "one port"},
-		{create, `{"Image":"x","NetworkingConfig":{"EndpointsConfig":{"default":{"Aliases":["db"]}}}}`, 400, "NetworkingConfig"},
-		{create, `{"Image":"x","HostConfig":{"MemorySwap":-1}}`, 400, "swap"},
+		{create, `{"Image":"x","HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":"80-90"}]}}}`, 400, "one local port"},
+		{create, `{"Image":"x","NetworkingConfig":{"EndpointsConfig":{"default":{"IPAddress":"10.0.0.1"}}}}`, 400, "NetworkingConfig"},
+		{create, `{"Image":"x","HostConfig":{"MemorySwap":-1}}`, 400, "--memory-swap"},
 		{create, `{"Image":"x","HostConfig":{"MaskedPaths":[]}}`, 400, "MaskedPaths"},
+		{create, `{"Image":"x","HostConfig":{"UTSMode":"host","PidMode":"host","NetworkMode":"host"}}`, 400, "--ignore-option network,pid,uts"},
+		{create, `{"Image":"x","HostConfig":{"Binds":["/dev/null:/null"]}}`, 400, "or a device"},
+		{create, `{"Image":"x","HostConfig":{"Binds":["cache:/cache"]}}`, 400, "--volume cache:/cache"},
+		{create, `{"Image":"x","HostConfig":{"Ulimits":[` + strings.Repeat("{},", 600_000) + `{}]}}`, 400, "Ulimits"},
 		{create, `{"Image":"x","WorkingDir":"app"}`, 400, "absolute"},
 		{create, `{"Image":"x","StopSignal":"SIGNONE"}`, 400, "invalid signal"},
 	} {
 		method, target, _ := strings.Cut(c.request, " ")
 		w := httptest.NewRecorder()
-		(&Server{platform: "linux/amd64"}).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), method, target, strings.NewReader(c.body)))
+		bareServer(Config{}).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), method, target, strings.NewReader(c.body)))
 		var got struct{ Message string }
 		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != c.status || !strings.Contains(got.Message, c.message) {
-			t.Errorf("%s %s: got %d %s, want %d with %q", c.request, c.body, w.Code, w.Body, c.status, c.message)
+			t.Errorf("%s %.200s: got %d %s, want %d with %q", c.request, c.body, w.Code, w.Body, c.status, c.message)
 		}
 	}
 }
@@ -96,7 +110,7 @@ func TestCommandOfAContainer(t *testing.T) {
 }
 
 func TestSizesAndNetwork(t *testing.T) {
-	s := &Server{Config: Config{Memory: "3Gi", IgnoredCaps: []string{"cap_sys_admin"}, Network: client.NetworkConfig{AllowOut: []string{"example.com"}}}}
+	s := bareServer(Config{Memory: "3Gi", IgnoredCaps: []string{"cap_sys_admin"}, Network: client.NetworkConfig{AllowOut: []string{"example.com"}}})
 	for _, c := range []struct {
 		host   hostConfig
 		pulled bool
@@ -107,10 +121,7 @@ func TestSizesAndNetwork(t *testing.T) {
 		{hostConfig{NanoCpus: 15e8, Memory: 1 << 30, NetworkMode: "none"}, true, "1500m 1073741824B 10Gi"},
 		{hostConfig{CpuQuota: 50_000}, true, "500m 3Gi 10Gi example.com"},
 	} {
-		r, err := s.sandboxRequest(&createBody{HostConfig: c.host}, image{pulled: c.pulled})
-		if err != nil {
-			t.Fatal(err)
-		}
+		r := s.sandboxRequest(&createBody{HostConfig: c.host}, image{Template: client.Template{IsImage: c.pulled}}, nil)
 		size := r.Containers[0].Resources
 		got := strings.Join(append([]string{size.CPU, size.Mem, r.WritableLayerSize}, r.Network.AllowOut...), " ")
 		if got != c.want || r.Containers[0].Security != nil || *r.Network.AllowPublicTraffic {

@@ -25,7 +25,7 @@ const (
 // because an image's ID differs between installations. The hash keeps apart names that differ only in punctuation.
 func taskOf(ref string, img image) string {
 	tags, digests := img.names()
-	if names := slices.Concat(tags, digests); len(names) > 0 && strings.HasPrefix(img.id(), "sha256:"+strings.TrimPrefix(ref, "sha256:")) {
+	if names := slices.Concat(tags, digests); len(names) > 0 && img.hasID(ref) {
 		ref = names[0]
 	}
 	name := normalize(ref)

@@ -25,11 +25,6 @@ func invalid(format string, args ...any) error { return errorf(http.StatusBadReq
 
 func conflict(format string, args ...any) error { return errorf(http.StatusConflict, format, args...) }
 
-// refuse returns the error for a feature of Docker that Paddock lacks.
-func refuse(feature, instead string) error {
-	return invalid("paddock docker does not support %s: %s", feature, instead)
-}
-
 func noSuchContainer(ref string) error {
 	return errorf(http.StatusNotFound, "No such container: %.300s", ref)
 }

@@ -81,7 +81,7 @@ func (c *container) serveExecCreate(w http.ResponseWriter, r request) error {
 			return refuse("removing a variable for an exec", "start the command with `env -u "+entry+"`")
 		}
 	}
-	if err := cmp.Or(checkEnv(e.Env), checkDetachKeys(r, e.DetachKeys), c.checkRunning(r.Context())); err != nil {
+	if err := cmp.Or(checkEnv(e.Env), checkDetachKeys(r, e.DetachKeys), c.checkRunning(r.Context()), c.checkMirrors()); err != nil {
 		return err
 	}
 	c.s.mu.Lock()
@@ -246,10 +246,13 @@ func (e *execution) run(x *execClient, req client.ExecRequest) (int, error) {
 	if !path.IsAbs(req.Cwd) {
 		return containerlink.ExitDenied, startError("the working directory must be an absolute path")
 	}
+	if err := c.syncMounts(false); err != nil {
+		return exitKilled, err
+	}
 	exit, err := e.execute(x, req)
 	if err == nil {
 		c.trial().checkAfter(exit)
-		if err := c.failed(); err != nil {
+		if err := cmp.Or(c.failed(), c.syncMounts(false)); err != nil && !c.isRemoved() {
 			return exitKilled, err
 		}
 	}
@@ -265,8 +268,8 @@ func (e *execution) run(x *execClient, req client.ExecRequest) (int, error) {
 	case err == nil:
 		return exit.Code, nil
 	case x.hasBegun():
-	case errors.Is(err, fault.CommandNotFound): // Docker 26 gives an exec 126 for every failure to start.
-		return containerlink.ExitDenied, startError(startFailure(req.Command[0], containerlink.ExitNotFound, err.Error()))
+	case errors.Is(err, fault.CommandNotFound):
+		return containerlink.ExitNotFound, startError(startFailure(req.Command[0], containerlink.ExitNotFound, err.Error()))
 	case errors.Is(err, fault.InvalidInput):
 		return containerlink.ExitDenied, startError(startFailure(req.Command[0], containerlink.ExitFailed, err.Error()))
 	case errors.Is(err, fault.StateConflict):

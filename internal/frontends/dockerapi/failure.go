@@ -38,8 +38,9 @@ func (c *container) labels(removing bool) *map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	labels := maps.Clone(c.sandbox.Labels)
-	if c.used && c.failure != nil && labels[labelFailed] == "" {
-		labels[labelFailed] = fault.Of(c.failure).Name
+	delete(labels, labelExit) // It may be out of date.
+	if c.phase == failed && labels[labelFailed] == "" {
+		labels[labelFailed] = fault.Of(c.cause).Name
 	}
 	switch {
 	case removing && c.state.Running:

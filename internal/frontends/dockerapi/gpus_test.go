@@ -13,7 +13,7 @@ func TestGPUs(t *testing.T) {
 		`{"Count":-1,"Capabilities":[["gpu"]]}`: "&{1 []}",
 		`{"Driver":"nvidia","Count":2,"Options":{"type":"H100|H200"}}`: "&{2 [H100 H200]}",
 		`{"DeviceIDs":["0"]}`:                          "Paddock chooses the cards",
-		`{"Count":1},{"Count":1}`:                      "more than one",
+		`{"Count":1},{"Count":1}`:                      "more than once",
 		`{"Driver":"amd","Count":1}`:                   "other than an NVIDIA card",
 		`{"Count":1,"Capabilities":[["gpu","video"]]}`: "for computing",
 		`{"Count":1,"Options":{"share":"true"}}`:       "other than type",
@@ -22,10 +22,11 @@ func TestGPUs(t *testing.T) {
 		if err := json.Unmarshal([]byte(`{"HostConfig":{"DeviceRequests":[`+requests+`]}}`), &b); err != nil {
 			t.Fatal(err)
 		}
-		r, err := new(Server).sandboxRequest(&b, image{})
+		s := bareServer(Config{})
+		err := s.refuseOptions(b.unsupported())
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprint(r.Containers[0].Resources.GPU)
+			got = fmt.Sprint(s.sandboxRequest(&b, image{}, nil).Containers[0].Resources.GPU)
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", requests, got, want)

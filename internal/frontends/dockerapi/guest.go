@@ -147,9 +147,9 @@ func (g *guest) attempt(ctx context.Context, method, path string, body *io.Secti
 	code := resp.Header.Get(containerlink.HeaderCode)
 	switch {
 	case resp.StatusCode < http.StatusMultipleChoices:
-		return receive(resp.Body)
+		return receive(checkedBody{resp})
 	case resp.StatusCode == http.StatusNotFound && code == "":
-		return fault.New(fault.GuestOutdated, "the guest of sandbox %s cannot run containers", g.sandboxID)
+		return fault.New(fault.GuestOutdated, "the guest of sandbox %s is too old for this container", g.sandboxID)
 	case resp.StatusCode == http.StatusUnauthorized && path != containerlink.PathCreate && method == http.MethodPost:
 		return fault.New(fault.RuntimeFailed, "the access token of sandbox %s has changed", g.sandboxID)
 	}
@@ -158,6 +158,17 @@ func (g *guest) attempt(ctx context.Context, method, path string, body *io.Secti
 		return err
 	}
 	return guestError{fault.FromName(fault.Clip(code, 100), resp.StatusCode, failure.Message)}
+}
+
+// checkedBody ends with the error in a response's trailer, if there is one.
+type checkedBody struct{ *http.Response }
+
+func (b checkedBody) Read(p []byte) (int, error) {
+	n, err := b.Body.Read(p)
+	if err == io.EOF && b.Trailer.Get(containerlink.TrailerError) != "" { //nolint:errorlint // only the body's own end has a trailer
+		err = guestError{fault.New(fault.ArchiveRefused, "the files cannot be copied: %.600s", b.Trailer.Get(containerlink.TrailerError))}
+	}
+	return n, err
 }
 
 // diagnose reports whether a call into the sandbox is worth repeating. If the sandbox has ended, it replaces err
@@ -174,7 +185,9 @@ func (g *guest) diagnose(ctx context.Context, err error) (again bool, _ error) {
 	switch {
 	case lookupErr == nil && sandbox.Phase == phaseCrashed:
 		return false, fault.New(fault.RuntimeFailed, "its sandbox %s has crashed (%s)", g.sandboxID, sandbox.Reason)
-	case lookupErr != nil || !hasEnded(sandbox):
+	case lookupErr == nil && isAsleep(sandbox) && sharedFailure(sandbox) == nil:
+		return false, asleepError{sandbox}
+	case lookupErr != nil || !hasEnded(sandbox) && !isAsleep(sandbox):
 		return true, err
 	case sharedFailure(sandbox) != nil:
 		return false, sharedFailure(sandbox)

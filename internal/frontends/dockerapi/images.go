@@ -5,15 +5,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net/http"
-	"path"
 	"slices"
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 )
 
 var imageIDPattern = lazyregexp.New(`^(sha256:)?[0-9a-f]{4,64}$`)
@@ -21,7 +22,6 @@ var imageIDPattern = lazyregexp.New(`^(sha256:)?[0-9a-f]{4,64}$`)
 // image is a template, seen as an image.
 type image struct {
 	client.Template
-	pulled bool // it was built for a pull or a create from an image, and has no settings of its own
 	config imageConfig
 }
 
@@ -30,11 +30,31 @@ type imageConfig struct {
 	Entrypoint, Cmd  words
 	Env              []string
 	User, WorkingDir string
+	StopSignal       string `json:",omitempty"`
+	Labels           map[string]string
+	Healthcheck      *buildplan.ImageHealthcheck `json:",omitempty"`
 }
 
-func imageID(templateID string) string { return "sha256:" + digest([]byte(templateID)) }
+// id returns the digest of an image, so that all templates of it have one ID. Any other template has an ID of its own.
+func (i image) id() string {
+	if _, sum, ok := strings.Cut(i.ImageInfo, "@"); ok && i.IsImage {
+		return sum
+	}
+	return "sha256:" + digest([]byte(i.TemplateID))
+}
 
-func (i image) id() string { return imageID(i.TemplateID) }
+// pulledName returns the name under which the image was pulled, and its digest, or two empty strings.
+func (i image) pulledName() (name, sum string) {
+	if name, sum, ok := strings.Cut(i.ImageInfo, "@"); ok && i.IsImage && !strings.Contains(name, "://") {
+		return name, sum
+	}
+	return "", ""
+}
+
+// ownTags returns the tags that users have given to the template.
+func (i image) ownTags() []string {
+	return slices.DeleteFunc(slices.Clone(i.Tags), func(tag string) bool { return strings.HasPrefix(tag, holdName+":") })
+}
 
 // names returns the image's tags, and its references by digest.
 func (i image) names() (tags, digests []string) {
@@ -42,14 +62,14 @@ func (i image) names() (tags, digests []string) {
 	if i.Alias != "" {
 		tags = append(tags, i.Alias+":latest")
 	}
-	if name, sum, ok := strings.Cut(i.ImageInfo, "@"); i.pulled && ok {
+	if name, sum := i.pulledName(); name != "" {
 		repository, tag := splitTag(name)
 		digests = append(digests, repository+"@"+sum)
 		if tag != "" {
 			tags = append(tags, name)
 		}
 	}
-	return tags, digests
+	return append(tags, i.ownTags()...), digests
 }
 
 // splitTag splits a name that has no digest. A colon before the last slash belongs to the registry's port.
@@ -80,6 +100,9 @@ func (s *Server) findImage(ctx context.Context, ref string) (image, error) {
 		if img, err = s.lookUpImage(ctx, ref); err == nil {
 			img.config, err = s.configOf(ctx, img.TemplateID)
 		}
+		if err == nil && !img.hasID(ref) {
+			s.holdAs(ctx, img, normalize(ref))
+		}
 		if errors.Is(err, fault.TemplateNotFound) || errors.Is(err, fault.ImageNotFound) {
 			err = noSuchImage(ref)
 		}
@@ -95,25 +118,42 @@ func (s *Server) lookUpImage(ctx context.Context, ref string) (image, error) {
 	if t, err := s.namedTemplate(ctx, ref); !errors.Is(err, fault.TemplateNotFound) {
 		return image{Template: t}, err
 	}
+	remembered, known := s.holds.named(normalize(ref))
+	if known && remembered == "" {
+		return image{}, fault.ImageNotFound
+	}
 	t, err := s.API.FindPulledImage(ctx, normalize(ref))
-	if errors.Is(err, fault.ImageNotFound) && imageIDPattern.MatchString(ref) {
+	switch t.IsImage = true; {
+	case !errors.Is(err, fault.ImageNotFound):
+	case known: // A client of another server has removed the name.
+		t, err = s.API.GetTemplate(ctx, remembered)
+	case imageIDPattern.MatchString(ref):
 		return s.imageByID(ctx, "sha256:"+ref)
 	}
-	return image{Template: t, pulled: true}, err
+	return image{Template: t}, err
 }
 
 // namedTemplate returns the template whose ID, alias or NAME:TAG is ref. Clients add ":latest" to any name.
 func (s *Server) namedTemplate(ctx context.Context, ref string) (client.Template, error) {
-	name := normalize(ref)
-	if !strings.ContainsAny(name, "/@") {
-		for _, name := range slices.Compact([]string{strings.TrimSuffix(name, ":latest"), name}) {
-			t, err := s.API.GetTemplate(ctx, name)
-			if !errors.Is(err, fault.TemplateNotFound) && !errors.Is(err, fault.InvalidInput) && t.Status != "DELETING" {
-				return t, err
-			}
+	names := []string{normalize(ref)}
+	if bare, latest := strings.CutSuffix(names[0], ":latest"); latest && !strings.Contains(bare, "/") {
+		names = append(names, bare)
+	}
+	for _, name := range names {
+		if strings.Contains(name, "@") {
+			break
+		}
+		t, err := s.API.GetTemplate(ctx, name)
+		if !errors.Is(err, fault.TemplateNotFound) && !errors.Is(err, fault.InvalidInput) && t.Status != "DELETING" {
+			return t, err
 		}
 	}
 	return client.Template{}, fault.TemplateNotFound
+}
+
+// hasID reports whether a reference is the image's ID, or the start of that.
+func (i image) hasID(ref string) bool {
+	return imageIDPattern.MatchString(ref) && strings.HasPrefix(i.id(), "sha256:"+strings.TrimPrefix(ref, "sha256:"))
 }
 
 // imageByID returns the image whose ID starts with prefix.
@@ -124,35 +164,44 @@ func (s *Server) imageByID(ctx context.Context, prefix string) (image, error) {
 		if img.Template, err = s.API.GetTemplate(ctx, img.TemplateID); img.Status == "DELETING" {
 			err = fault.TemplateNotFound
 		}
-		return img, err
+		if !errors.Is(err, fault.TemplateNotFound) { // Otherwise another template of the image may remain.
+			return img, err
+		}
 	}
 	all, err := s.images(ctx)
 	all = slices.DeleteFunc(all, func(i image) bool { return !strings.HasPrefix(i.id(), prefix) })
-	if len(all) != 1 {
+	if len(groupByID(all)) != 1 {
 		return image{}, cmp.Or(err, error(fault.ImageNotFound))
 	}
 	return all[0], nil
 }
 
 // images returns the templates from which the tenant can create containers, newest first.
-func (s *Server) images(ctx context.Context) (all []image, _ error) {
-	const usable = "READY,PARTIALLY_READY"
-	pulled, err := s.API.ListTemplates(ctx, client.TemplateQuery{Status: usable, Pulled: true})
-	if err != nil {
-		return nil, err
-	}
-	isPulled := map[string]bool{}
-	for _, t := range pulled {
-		isPulled[t.TemplateID] = true
-	}
-	templates, err := s.API.ListTemplates(ctx, client.TemplateQuery{Status: usable})
+func (s *Server) images(ctx context.Context) ([]image, error) { return s.imagesFrom(ctx, "") }
+
+// imagesFrom is like images, but only for the templates whose source contains a text.
+func (s *Server) imagesFrom(ctx context.Context, source string) (all []image, _ error) {
+	templates, err := s.API.ListTemplates(ctx, client.TemplateQuery{Status: "READY,PARTIALLY_READY", Image: source})
 	for _, t := range templates {
 		if !t.Shared && t.Tenant != "" && t.Tenant != s.tenantName { // An operator's key also lists those of other tenants.
 			continue
 		}
-		img := image{Template: t, pulled: isPulled[t.TemplateID]}
+		img := image{Template: t}
 		s.imageIDs.Store(img.id(), img)
 		all = append(all, img)
+	}
+	return all, err
+}
+
+// twins returns all templates that have the ID of an image, newest first.
+func (s *Server) twins(ctx context.Context, img image) ([]image, error) {
+	if !img.IsImage {
+		return []image{img}, nil
+	}
+	all, err := retry(ctx, patience, func() ([]image, error) { return s.imagesFrom(ctx, img.id()) })
+	all = slices.DeleteFunc(all, func(other image) bool { return other.id() != img.id() })
+	if len(all) == 0 {
+		all = []image{img}
 	}
 	return all, err
 }
@@ -162,14 +211,23 @@ func (s *Server) configOf(ctx context.Context, templateID string) (config imageC
 	if cached, ok := s.imageConfigs.Load(templateID); ok {
 		return cached.(imageConfig), nil
 	}
-	plain, user, err := s.preview(ctx, templateID, client.Container{})
-	if err != nil {
-		return config, err
-	}
-	// Arguments replace the image's command and follow its entrypoint.
-	const marker = "paddock-docker"
-	changed, _, err := s.preview(ctx, templateID, client.Container{Args: []string{marker}})
-	if err != nil {
+	var plain, changed *client.SandboxCreateRequest
+	var user string
+	var described client.Template
+	var group errgroup.Group
+	group.Go(func() (err error) {
+		plain, user, err = s.preview(ctx, templateID, client.Container{})
+		return err
+	})
+	group.Go(func() (err error) { // Arguments replace the image's command and follow its entrypoint.
+		changed, _, err = s.preview(ctx, templateID, client.Container{Args: []string{"paddock-docker"}})
+		return err
+	})
+	group.Go(func() (err error) {
+		described, err = s.API.GetTemplateWithRequest(ctx, templateID)
+		return err
+	})
+	if err := group.Wait(); err != nil {
 		return config, err
 	}
 	own := plain.Containers[0]
@@ -177,6 +235,15 @@ func (s *Server) configOf(ctx context.Context, templateID string) (config imageC
 	config = imageConfig{
 		Entrypoint: append(words(nil), own.Command[:split]...), Cmd: append(words(nil), own.Command[split:]...),
 		User: user, WorkingDir: own.WorkingDir,
+	}
+	from := cmp.Or(described.Image, &client.TemplateImage{})
+	config.Labels, config.StopSignal = from.Labels, from.StopSignal
+	if h := from.HealthCheck; h != nil {
+		ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+		config.Healthcheck = &buildplan.ImageHealthcheck{
+			Test: append([]string{"CMD"}, h.Command...), Retries: h.Retries,
+			Interval: ms(h.IntervalMS), Timeout: ms(h.TimeoutMS), StartPeriod: ms(h.StartPeriodMS), StartInterval: ms(h.StartIntervalMS),
+		}
 	}
 	for _, e := range own.Envs {
 		config.Env = append(config.Env, e.Key+"="+e.Value)
@@ -196,92 +263,4 @@ func (s *Server) preview(ctx context.Context, templateID string, c client.Contai
 		return nil, "", fault.New(fault.Internal, "the master's preview of template %s is incomplete", templateID)
 	}
 	return resp.MergedRequest, forHost.User, nil
-}
-
-func (s *Server) inspectImage(w http.ResponseWriter, r request) error {
-	img, err := s.findImage(r.Context(), r.ref)
-	if err != nil {
-		return err
-	}
-	s.imageIDs.Store(img.id(), img)
-	tags, digests := img.names()
-	return reply(w, http.StatusOK, object{
-		"Id": img.id(), "RepoTags": tags, "RepoDigests": digests, "Created": img.CreatedAt, "Comment": "template " + img.TemplateID,
-		"Os": "linux", "Architecture": s.architecture(), "Config": img.config, "Size": 0,
-	})
-}
-
-func (s *Server) listImages(w http.ResponseWriter, r request) error {
-	f, err := readFilters(r, "reference", "dangling")
-	if err != nil {
-		return err
-	}
-	if name := r.param("filter"); name != "" {
-		f["reference"] = append(f["reference"], name)
-	}
-	all, err := retry(r.Context(), patience, func() ([]image, error) { return s.images(r.Context()) })
-	if err != nil {
-		return err
-	}
-	list, taken := []object{}, map[string]bool{}
-	for _, img := range all {
-		tags, digests := img.names()
-		// A tag that has moved belongs to the newer image.
-		tags = slices.DeleteFunc(tags, func(tag string) bool { return taken[tag] })
-		for _, tag := range tags {
-			taken[tag] = true
-		}
-		named := func(pattern string) bool {
-			return slices.ContainsFunc(tags, func(tag string) bool { return matchesReference(pattern, tag) })
-		}
-		if !f.passes("reference", named) || !f.passes("dangling", func(value string) bool { return isSet(value) == (len(tags) == 0) }) {
-			continue
-		}
-		created, _ := time.Parse(time.RFC3339, img.CreatedAt) // the master formats it
-		list = append(list, object{
-			"Id": img.id(), "ParentId": "", "RepoTags": tags, "RepoDigests": digests, "Created": created.Unix(),
-			"Size": 0, "SharedSize": -1, "Containers": -1, "Labels": nil,
-		})
-	}
-	return reply(w, http.StatusOK, list)
-}
-
-func matchesReference(pattern, tag string) bool {
-	repository, _ := splitTag(tag)
-	whole, _ := path.Match(pattern, tag) // an invalid pattern matches nothing
-	untagged, _ := path.Match(pattern, repository)
-	return whole || untagged
-}
-
-// removeImage deletes the template of an image that was pulled. It never deletes one that somebody built or named.
-func (s *Server) removeImage(w http.ResponseWriter, r request) error {
-	ctx := r.Context()
-	img, err := s.findImage(ctx, r.ref)
-	if err != nil {
-		return err
-	}
-	if !img.pulled || img.Alias != "" || img.Shared {
-		return refuse("removing a template", "use `paddock tpl delete "+img.TemplateID+"`")
-	}
-	// A harness removes an image right after it has stopped a container with --rm.
-	removals, cancel := context.WithTimeout(ctx, lingerLimit)
-	defer cancel()
-	for _, c := range s.known() {
-		if c.ImageID == img.id() {
-			_ = c.await(removals, func() bool { return !c.removing || c.removed }) // the delete reports an image in use
-		}
-	}
-	err = s.API.DeleteTemplate(ctx, img.TemplateID)
-	if errors.Is(err, fault.TemplateInUse) {
-		return conflict("conflict: unable to remove %s, even by force: remove the containers that use it first (%v)", r.ref, err)
-	}
-	if err != nil {
-		return err
-	}
-	tags, digests := img.names()
-	var report []object
-	for _, name := range slices.Concat(tags, digests) {
-		report = append(report, object{"Untagged": name})
-	}
-	return reply(w, http.StatusOK, append(report, object{"Deleted": img.id()}))
 }

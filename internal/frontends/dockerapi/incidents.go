@@ -22,9 +22,9 @@ const longMerge = 30 * time.Second
 // trial reads the incidents of a container that this server's clients have used, and merges its downloads.
 // The server cannot tell an agent's turn from the tests, nor a pass from a failure, so every incident counts.
 type trial struct {
-	c     *container
-	task  string // of its recording, if it has one
-	part  string // its temporary volume, if it records and this server has created it
+	c    *container
+	task string // of its recording, if it has one
+	part string // its temporary volume, if it records and this server has created it
 
 	mu        sync.Mutex      // held while the incidents are read
 	revision  int64           // of the incidents, as an exec last reported it
@@ -68,6 +68,16 @@ func (t *trial) checkAfter(exit client.ExecExit) {
 		t.revision = exit.IncidentRevision
 		t.readLocked(patience)
 	}
+}
+
+// read reads the incidents.
+func (t *trial) read() {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.readLocked(patience)
 }
 
 // check reads the incidents, unless nothing has run in the container since they were read.

@@ -1,11 +1,11 @@
 package dockerapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -64,25 +64,29 @@ func (s *Server) inspectContainer(w http.ResponseWriter, r request) error {
 		return err
 	}
 	command, host := c.Config.command(), c.Host
-	host.LogConfig.Type = logDriver
+	host.LogConfig.Type, host.LogConfig.Config = logDriver, map[string]string{}
+	config := c.Config
+	config.Hostname = c.hostname
+	described := object{
+		"Status": status(state), "Running": state.Running, "Paused": state.Paused, "Restarting": false, "Dead": false,
+		"OOMKilled": state.StraySignal == sigkill, "Pid": state.PID, "ExitCode": exitCode(state), "Error": state.Failure,
+		"StartedAt": state.StartedAt, "FinishedAt": state.FinishedAt,
+	}
+	if state.Health != nil {
+		described["Health"] = state.Health
+	}
+	if state.Interrupted {
+		described["Error"] = "the container was stopped, because no `paddock docker` ran for ten minutes"
+	}
 	return reply(w, http.StatusOK, object{
 		"Id": c.id, "Name": "/" + c.name, "Created": c.Created, "Path": command[0], "Args": command[1:], "Image": c.ImageID,
-		"Platform": "linux", "RestartCount": 0, "Mounts": []object{}, "HostConfig": host,
-		"Config": struct {
-			containerConfig
-			Hostname string
-		}{c.Config, c.hostname},
-		"State": object{
-			"Status": status(state), "Running": state.Running, "Paused": state.Paused, "Restarting": false, "Dead": false,
-			"OOMKilled": false, "Pid": state.PID, "ExitCode": exitCode(state), "Error": state.Failure,
-			"StartedAt": state.StartedAt, "FinishedAt": state.FinishedAt,
-		},
-		"NetworkSettings": object{"Ports": c.boundPorts(state), "IPAddress": "", "Networks": object{}, "SandboxID": c.sandbox.SandboxID},
+		"Platform": "linux", "RestartCount": 0, "Mounts": c.describeMounts(), "HostConfig": host, "Config": config, "State": described,
+		"NetworkSettings": object{"Ports": c.boundPorts(state), "IPAddress": "", "Networks": c.describeNetworks(), "SandboxID": c.sandbox.SandboxID},
 	})
 }
 
 func (s *Server) listContainers(w http.ResponseWriter, r request) error {
-	f, err := readFilters(r, "id", "name", "label", "status", "exited", "ancestor")
+	f, err := readFilters(r, "id", "name", "label", "status", "exited", "ancestor", "health")
 	if err != nil {
 		return err
 	}
@@ -95,7 +99,7 @@ func (s *Server) listContainers(w http.ResponseWriter, r request) error {
 			f["ancestor"][i] = img.id()
 		}
 	}
-	all, err := s.all(r.Context())
+	all, err := s.all(r.Context(), r.flag("all") || limit > 0 || len(f["status"]) > 0)
 	if err != nil {
 		return err
 	}
@@ -112,16 +116,10 @@ func (s *Server) listContainers(w http.ResponseWriter, r request) error {
 
 // matches reports whether the container passes a list's filters.
 func (c *container) matches(f filters, state containerlink.State) bool {
-	for _, label := range f["label"] {
-		key, value, exact := strings.Cut(label, "=")
-		if own, has := c.Config.Labels[key]; !has || exact && own != value {
-			return false
-		}
-	}
-	return f.passes("id", func(id string) bool { return strings.HasPrefix(c.id, id) }) &&
-		f.passes("name", func(pattern string) bool {
-			re, err := regexp.Compile(pattern)
-			return err == nil && (re.MatchString(c.name) || re.MatchString("/"+c.name))
+	return f.passesLabels(c.Config.Labels) && f.passes("id", func(id string) bool { return strings.HasPrefix(c.id, id) }) &&
+		f.passes("name", matchesAny(c.name, "/"+c.name)) &&
+		f.passes("health", func(name string) bool {
+			return name == cmp.Or(state.Health, &containerlink.Health{Status: "none"}).Status
 		}) &&
 		f.passes("status", func(name string) bool { return name == status(state) }) &&
 		f.passes("exited", func(code string) bool { return status(state) == "exited" && code == strconv.Itoa(state.ExitCode) }) &&
@@ -149,7 +147,7 @@ func (c *container) summary(state containerlink.State) object {
 	return object{
 		"Id": c.id, "Names": []string{"/" + c.name}, "Image": c.Config.Image, "ImageID": c.ImageID, "Command": strings.Join(command, " "),
 		"Created": c.Created.Unix(), "Labels": c.Config.Labels, "State": status(state), "Status": statusText(state), "Ports": ports,
-		"HostConfig": object{"NetworkMode": c.Host.NetworkMode}, "NetworkSettings": object{"Networks": object{}}, "Mounts": []object{},
+		"HostConfig": object{"NetworkMode": c.Host.NetworkMode}, "NetworkSettings": object{"Networks": c.describeNetworks()}, "Mounts": c.describeMounts(),
 	}
 }
 
@@ -159,6 +157,9 @@ func statusText(state containerlink.State) string {
 	case "paused":
 		return "Up " + age(state.StartedAt) + " (Paused)"
 	case "running":
+		if state.Health != nil {
+			return "Up " + age(state.StartedAt) + " (" + strings.Replace(state.Health.Status, "starting", "health: starting", 1) + ")"
+		}
 		return "Up " + age(state.StartedAt)
 	case "exited":
 		return fmt.Sprintf("Exited (%d) %s ago", state.ExitCode, age(state.FinishedAt))

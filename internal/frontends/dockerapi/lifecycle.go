@@ -18,7 +18,7 @@ import (
 
 const (
 	defaultStopSeconds = 10
-	// drainTimeout is how long a removal waits for clients to read the container's last output.
+	// drainTimeout is how long a removal waits for execs, and for other servers, to pass on the container's last output.
 	drainTimeout = 2 * time.Second
 	// killTimeout is how long a forced removal waits for the guest. The sandbox's end kills the processes anyway.
 	killTimeout = 3 * time.Second
@@ -41,8 +41,49 @@ func (c *container) serveStart(w http.ResponseWriter, r request) error {
 	case state.Running:
 		return reply(w, http.StatusNotModified, nil)
 	case c.Host.AutoRemove && state.Exits > 0:
-		return conflict("container is marked for removal and cannot be started")
+		return errBeingRemoved
 	}
+	if err := c.start(r.Context(), state); err != nil {
+		return err
+	}
+	return reply(w, http.StatusNoContent, nil)
+}
+
+var errBeingRemoved = conflict("container is marked for removal and cannot be started")
+
+// serveRestart keeps a container with --rm, as Docker does.
+func (c *container) serveRestart(w http.ResponseWriter, r request) error {
+	c.starting.Lock()
+	defer c.starting.Unlock()
+	if err := c.checkMirrors(); err != nil {
+		return err
+	}
+	stopped, err := c.stop(r)
+	switch {
+	case err != nil:
+	case !stopped && c.Host.AutoRemove && c.current().Exits > 0:
+		err = errBeingRemoved
+	default:
+		err = c.start(r.Context(), c.current())
+	}
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusNoContent, nil)
+}
+
+// start begins a run of a container that is stopped in that state. It needs c.starting. ctx bounds only the wait for capacity.
+func (c *container) start(ctx context.Context, state containerlink.State) (err error) {
+	if c.isAsleep() {
+		err = c.call(ctx, containerlink.PathWatch, containerlink.Watch{Version: -1}, nil)
+	}
+	if err == nil {
+		err = c.beginMounts(state.Exits)
+	}
+	if err != nil {
+		return err
+	}
+	mayBeNoted := !c.Host.AutoRemove && (state.Exits > 0 || time.Since(c.Created) > lifetime/2)
 	start := containerlink.Start{Exits: state.Exits}
 	ports, listenErr := c.publish(state.Exits)
 	if listenErr != nil {
@@ -54,13 +95,15 @@ func (c *container) serveStart(w http.ResponseWriter, r request) error {
 	if state, err = c.change(c.ctx, containerlink.PathStart, start); err != nil {
 		return err
 	}
-	switch {
-	case listenErr != nil:
-		return listenErr
-	case state.Failure != "":
+	if mayBeNoted {
+		if err := c.setLabel(c.ctx, labelExit, ""); err != nil {
+			return c.lose(err)
+		}
+	}
+	if listenErr == nil && state.Failure != "" {
 		return invalid("%s", startFailure(c.Config.command()[0], state.ExitCode, state.Failure))
 	}
-	return reply(w, http.StatusNoContent, nil)
+	return listenErr
 }
 
 // startFailure explains why a process did not start. Docker's CLI derives its exit status from these words.
@@ -84,31 +127,40 @@ func (c *container) terminate(ctx context.Context, state containerlink.State, si
 	if err := c.signal(ctx, signal); err != nil && !c.isRemoved() {
 		return err
 	}
-	return c.await(ctx, func() bool { return c.state.Exits > state.Exits || c.removed })
+	return c.await(ctx, func() bool { return c.state.Exits > state.Exits || c.phase == removed })
 }
 
 func (c *container) serveStop(w http.ResponseWriter, r request) error {
+	stopped, err := c.stop(r)
+	switch {
+	case err != nil:
+		return err
+	case !stopped:
+		return reply(w, http.StatusNotModified, nil)
+	}
+	return reply(w, http.StatusNoContent, nil)
+}
+
+// stop ends the container's run, and reports whether there was one.
+func (c *container) stop(r request) (stopped bool, _ error) {
 	defer c.s.beginCleanup()()
 	signal, err := parseSignal(cmp.Or(r.param("signal"), c.Config.StopSignal), sigterm)
 	if err != nil {
-		return err
+		return false, err
 	}
 	seconds := *cmp.Or(c.Config.StopTimeout, new(defaultStopSeconds))
 	if text := r.param("t"); text != "" {
 		if seconds, err = strconv.Atoi(text); err != nil {
-			return invalid("the timeout %.30q is not a number of seconds", text)
+			return false, invalid("the timeout %.30q is not a number of seconds", text)
 		}
 	}
 	state, err := c.refresh(r.Context())
-	if err != nil {
-		return err
-	}
-	if !state.Running {
-		return reply(w, http.StatusNotModified, nil)
+	if err != nil || !state.Running {
+		return false, err
 	}
 	// As in Docker, a stop goes on when its caller leaves.
 	if err := c.signal(c.ctx, signal); err != nil && !c.isRemoved() {
-		return err
+		return false, err
 	}
 	grace := c.s.ctx
 	if seconds >= 0 {
@@ -116,14 +168,11 @@ func (c *container) serveStop(w http.ResponseWriter, r request) error {
 		grace, cancel = context.WithTimeout(grace, time.Duration(min(seconds, 1<<30))*time.Second)
 		defer cancel()
 	}
-	err = c.await(grace, func() bool { return c.state.Exits > state.Exits || c.removed })
+	err = c.await(grace, func() bool { return c.state.Exits > state.Exits || c.phase == removed })
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = c.terminate(c.s.ctx, state, sigkill)
 	}
-	if err != nil {
-		return err
-	}
-	return reply(w, http.StatusNoContent, nil)
+	return true, err
 }
 
 func (c *container) serveKill(w http.ResponseWriter, r request) error {
@@ -159,9 +208,9 @@ func (c *container) serveWait(w http.ResponseWriter, r request) error {
 	case "", "not-running":
 		ready = func() bool { return !before.Running || c.state.Exits > before.Exits }
 	case "next-exit":
-		ready = func() bool { return c.state.Exits > before.Exits || c.removed }
+		ready = func() bool { return c.state.Exits > before.Exits || c.phase == removed }
 	case "removed":
-		ready = func() bool { return c.removed }
+		ready = func() bool { return c.phase == removed }
 	default:
 		return invalid("invalid condition: %.30q", condition)
 	}
@@ -245,17 +294,19 @@ func (s *Server) removeContainer(w http.ResponseWriter, r request) error {
 		ctx, cancel = context.WithTimeout(ctx, killTimeout)
 		defer cancel()
 	}
-	if c == nil {
+	if sandbox != nil && isAsleep(sandbox) { // It has stopped, and has no readers.
+		c = cmp.Or(c, s.newContainer(sandbox))
+		c.update(func() { c.step(onRemove) })
+	} else if c == nil {
 		if c, err = s.adopt(ctx, sandbox); err != nil {
 			if !r.flag("force") && !errors.Is(err, fault.NotFound) {
 				return err
 			}
 			c = s.newContainer(sandbox)
-			c.failure = err
-			defer c.cancel()
+			_ = c.fail(err) // the removal goes on
 		}
 	}
-	if c.failed() == nil {
+	if c.failed() == nil && (sandbox == nil || !isAsleep(sandbox)) {
 		if err := c.prepareRemoval(ctx, r.flag("force")); err != nil {
 			return err
 		}
@@ -279,9 +330,15 @@ func (c *container) prepareRemoval(ctx context.Context, force bool) error {
 	case state.Running && !force:
 		return conflict(`cannot remove container "/%s": container is %s: stop the container before removing or force remove`, c.name, status(state))
 	}
-	c.update(func() { c.removing = true })
+	c.update(func() { c.step(onRemove) })
+	if c.mirrors != nil { // The last changes to its mounts may take longer.
+		ctx = c.ctx
+	}
 	if state.Running {
 		_ = c.terminate(ctx, state, sigkill) // the end of the sandbox does the same
+	}
+	if !c.current().Running { // This server's readers copy the log at Paddock's pace, whatever their clients do.
+		_ = c.await(c.ctx, func() bool { return c.readers == 0 })
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
@@ -292,7 +349,11 @@ func (c *container) prepareRemoval(ctx context.Context, force bool) error {
 // autoRemove removes a container with --rm, once its clients have all of its output.
 func (c *container) autoRemove(done func()) {
 	defer done()
-	if c.await(c.s.ctx, func() bool { return c.state.Readers == 0 && c.execs == 0 }) != nil {
+	var due bool
+	c.starting.Lock() // A restart may be in progress.
+	c.update(func() { due = !c.state.Running && c.step(onRemove) })
+	c.starting.Unlock()
+	if !due || c.await(c.s.ctx, func() bool { return c.state.Readers == 0 && c.execs == 0 }) != nil {
 		return
 	}
 	c.trial().check(patience) // A client that waits for the removal must not get the status of a failed container.
@@ -318,7 +379,7 @@ func (c *container) remove(ctx context.Context) error {
 		if transient(err) && !errors.Is(err, fault.HostUnreachable) {
 			return struct{}{}, err
 		}
-		c.update(func() { c.deleting = true })
+		c.update(func() { c.step(onDelete) })
 		err = api.DeleteSandbox(ctx, id)
 		// The master finishes a delete whose host is unreachable, and the name is free already.
 		if errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.SandboxNotFound) || errors.Is(err, fault.SandboxGone) {

@@ -85,6 +85,8 @@ func (s *lineSplitter) rest() (lines []containerlink.Entry) {
 
 // send writes the lines that q selects.
 func (q logQuery) send(out output, lines []containerlink.Entry) error {
+	to, frames := out.w, &bytes.Buffer{}
+	out.w = frames
 	for _, line := range lines {
 		channel, wanted := channelOf(line, q.stdout, q.stderr)
 		if !wanted || line.Time < q.since || q.until > 0 && line.Time > q.until {
@@ -93,11 +95,10 @@ func (q logQuery) send(out output, lines []containerlink.Entry) error {
 		if q.timestamps {
 			line.Data = append(time.Unix(0, line.Time).UTC().AppendFormat(nil, timeLayout), line.Data...)
 		}
-		if err := out.write(channel, line.Data); err != nil {
-			return err
-		}
+		_ = out.write(channel, line.Data) // a buffer never fails
 	}
-	return nil
+	_, err := frames.WriteTo(to)
+	return err
 }
 
 func (c *container) serveLogs(w http.ResponseWriter, r request) error {
@@ -109,26 +110,33 @@ func (c *container) serveLogs(w http.ResponseWriter, r request) error {
 	if err != nil {
 		return err
 	}
-	defer reader.close()
-	out := output{w, c.Config.Tty}
-	w.Header().Set("Content-Type", out.contentType())
 	flush := http.NewResponseController(w).Flush
+	queue := newBacklog(writerFunc(func(data []byte) (int, error) {
+		n, err := w.Write(data)
+		return n, cmp.Or(err, flush())
+	}))
+	out := output{queue, c.Config.Tty}
+	w.Header().Set("Content-Type", out.contentType())
 	_ = flush() // the client may have left
-	err = q.copy(r.Context(), reader, r.flag("follow") && reader.State.Running, out, flush)
+	defer queue.close()
+	defer reader.close()
+	err = q.copy(r.Context(), reader, r.flag("follow") && reader.State.Running, out)
+	if r.Context().Err() != nil && c.s.ctx.Err() == nil { // The client has left.
+		return nil
+	}
 	if err := reader.cutShort(err); err != nil {
 		out.fail(err)
-		_ = flush()
 		panic(http.ErrAbortHandler)
 	}
 	return nil
 }
 
 // copy sends the lines that the log has, and with follow those until the end of the run.
-func (q logQuery) copy(ctx context.Context, reader *logReader, follow bool, out output, flush func() error) error {
+func (q logQuery) copy(ctx context.Context, reader *logReader, follow bool, out output) error {
 	var splitter lineSplitter
 	var last []containerlink.Entry
 	emit := func(entries []containerlink.Entry) error {
-		return cmp.Or(q.send(out, splitter.split(entries)), flush())
+		return q.send(out, splitter.split(entries))
 	}
 	keepLast := func(lines []containerlink.Entry) {
 		last = append(last, lines...)
@@ -148,7 +156,7 @@ func (q logQuery) copy(ctx context.Context, reader *logReader, follow bool, out 
 		keepLast(splitter.rest())
 		return q.send(out, last)
 	}
-	if err := cmp.Or(q.send(out, last), flush()); err != nil {
+	if err := q.send(out, last); err != nil {
 		return err
 	}
 	if follow {

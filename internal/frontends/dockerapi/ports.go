@@ -39,17 +39,27 @@ func portNumber(name string) uint16 {
 	return uint16(n)
 }
 
+// unsupported returns the bindings that cannot be honored.
+func (m portMap) unsupported() (list []unsupported) {
+	for name, bindings := range m {
+		drop := func() { delete(m, name) }
+		if n := portNumber(name); n == 0 || n == containerlink.Port {
+			list = append(list, unsupported{"PortBindings", name, "publish a TCP port other than " + strconv.Itoa(containerlink.Port), drop})
+		}
+		for _, b := range bindings {
+			if _, err := strconv.ParseUint(b.HostPort, 10, 16); b.HostPort != "" && err != nil {
+				list = append(list, unsupported{"PortBindings", b.HostPort + ":" + name, "name one local port, or none to get a free one", drop})
+			}
+		}
+	}
+	return list
+}
+
 func (m portMap) check() error {
 	for name, bindings := range m {
-		if n := portNumber(name); n == 0 || n == containerlink.Port {
-			return refuse("publishing the port "+name, "publish a TCP port other than "+strconv.Itoa(containerlink.Port))
-		}
 		for _, b := range bindings {
 			if _, err := netip.ParseAddr(b.HostIP); b.HostIP != "" && err != nil {
 				return invalid("invalid address for port %s: %.100q", name, b.HostIP)
-			}
-			if _, err := strconv.ParseUint(b.HostPort, 10, 16); b.HostPort != "" && err != nil {
-				return refuse("the local port "+b.HostPort, "name one port, or none to get a free one")
 			}
 		}
 	}
@@ -100,14 +110,14 @@ func (c *container) publish(exits int) (*publishedPorts, error) {
 			}
 			p.listeners = append(p.listeners, l)
 			p.bound[name] = append(p.bound[name], portBinding{ip, strconv.Itoa(l.Addr().(*net.TCPAddr).Port)})
-			go c.accept(l, port)
+			go c.listen(l, port)
 		}
 	}
 	return p, nil
 }
 
-// accept forwards the connections of a listener until that is closed.
-func (c *container) accept(l net.Listener, port int) {
+// listen forwards the connections of a listener until that is closed.
+func (c *container) listen(l net.Listener, port int) {
 	defer context.AfterFunc(c.ctx, func() { _ = l.Close() })()
 	for {
 		conn, err := l.Accept()

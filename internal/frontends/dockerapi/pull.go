@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,11 +22,12 @@ const progressInterval = time.Second
 // Pull makes an image ready for containers, and returns its digest. The digest is empty if the name is a template's.
 // While the image is converted, Pull calls progress with its job about once a second.
 func (s *Server) Pull(ctx context.Context, r client.PullRequest, progress func(*client.Job)) (string, error) {
-	_, err := retry(ctx, patience, func() (client.Template, error) { return s.namedTemplate(ctx, r.Image) })
-	if !errors.Is(err, fault.TemplateNotFound) {
+	named, err := retry(ctx, patience, func() (client.Template, error) { return s.namedTemplate(ctx, r.Image) })
+	r.Image = normalize(r.Image)
+	replaces := err == nil && named.IsImage && slices.Contains(named.Tags, r.Image) // as a pull takes a local tag in Docker
+	if !replaces && !errors.Is(err, fault.TemplateNotFound) {
 		return "", err
 	}
-	r.Image = normalize(r.Image)
 	var jobID string
 	defer periodic.Start(ctx, progressInterval, func(ctx context.Context) {
 		if jobID == "" {
@@ -42,6 +44,13 @@ func (s *Server) Pull(ctx context.Context, r client.PullRequest, progress func(*
 		progress(job)
 	})()
 	t, err := retry(ctx, patience, func() (client.Template, error) { return s.API.PullImage(ctx, r) })
+	if err == nil && replaces {
+		err = s.untag(ctx, r.Image)
+	}
+	if err == nil {
+		s.holds.setName(r.Image, t.TemplateID)
+		s.hold(ctx, image{Template: t})
+	}
 	_, sum, _ := strings.Cut(t.ImageInfo, "@")
 	return sum, err
 }
@@ -61,6 +70,42 @@ func (s *Server) findBuild(ctx context.Context, ref string) string {
 	return ""
 }
 
+type registryLogin struct{ Username, Password, IdentityToken, RegistryToken string }
+
+// readHeader decodes a header that has JSON in base64, if it is there.
+func readHeader(r request, name string, v any) error {
+	if header := strings.TrimRight(r.Header.Get(name), "="); header != "" {
+		decoded, err := base64.RawURLEncoding.DecodeString(header)
+		if err != nil || json.Unmarshal(decoded, v) != nil {
+			return invalid("the header %s is malformed", name)
+		}
+	}
+	return nil
+}
+
+// messages is the response to a pull or a build.
+type messages struct {
+	w     http.ResponseWriter
+	begun bool
+}
+
+func (m *messages) send(message object) {
+	m.begun = true
+	m.w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(m.w).Encode(message) // the client may have left
+	_ = http.NewResponseController(m.w).Flush()
+}
+
+// fail returns err if the response has not begun, and otherwise ends the response with it.
+func (m *messages) fail(err error) error {
+	if !m.begun {
+		return err
+	}
+	_, message := describe(err)
+	m.send(object{"error": message, "errorDetail": object{"message": message}})
+	return nil
+}
+
 // readPull returns the image and the login that a request names.
 func readPull(r request) (pull client.PullRequest, _ error) {
 	pull.Image = r.param("fromImage")
@@ -76,12 +121,9 @@ func readPull(r request) (pull client.PullRequest, _ error) {
 	case ownTag == "" && name == pull.Image:
 		return pull, refuse("pulling all tags of an image", "name one tag")
 	}
-	var login struct{ Username, Password, IdentityToken, RegistryToken string }
-	if header := strings.TrimRight(r.Header.Get("X-Registry-Auth"), "="); header != "" {
-		decoded, err := base64.RawURLEncoding.DecodeString(header)
-		if err != nil || json.Unmarshal(decoded, &login) != nil {
-			return pull, invalid("the header X-Registry-Auth is malformed")
-		}
+	var login registryLogin
+	if err := readHeader(r, "X-Registry-Auth", &login); err != nil {
+		return pull, err
 	}
 	if login.Password == "" && login.IdentityToken+login.RegistryToken != "" {
 		return pull, refuse("a registry login with an identity token", "log in with a user name and a password or an access token")
@@ -94,17 +136,12 @@ func readPull(r request) (pull client.PullRequest, _ error) {
 // pullImage begins its response only when a conversion has begun, so that a missing image gets its 404.
 func (s *Server) pullImage(w http.ResponseWriter, r request) error {
 	pull, err := readPull(r)
-	if err = cmp.Or(err, s.checkPlatform(r.param("platform"))); err != nil {
+	if err = cmp.Or(err, checkBuilder(pull.Image), s.refuseOptions(s.checkPlatform(r.param("platform")))); err != nil {
 		return err
 	}
 	defer s.track()()
-	begun := false
-	send := func(message object) {
-		begun = true
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(message) // the client may have left
-		_ = http.NewResponseController(w).Flush()
-	}
+	out := &messages{w: w}
+	send := out.send
 	sum, err := s.Pull(r.Context(), pull, func(job *client.Job) {
 		send(object{
 			"id": "convert", "status": fmt.Sprintf("%d%% %s", job.Progress, strings.ToLower(job.Phase)),
@@ -119,11 +156,8 @@ func (s *Server) pullImage(w http.ResponseWriter, r request) error {
 		err = errorf(http.StatusNotFound, "pull access denied for %s, repository does not exist or may require a login: %v", name, err)
 	}
 	switch {
-	case err != nil && !begun:
-		return err
 	case err != nil:
-		_, message := describe(err)
-		send(object{"error": message, "errorDetail": object{"message": message}})
+		return out.fail(err)
 	case sum == "":
 		send(object{"status": "Status: " + name + " is a template of Paddock, which needs no pull"})
 	default:

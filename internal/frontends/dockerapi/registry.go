@@ -20,9 +20,12 @@ import (
 const (
 	labelKind    = containerlink.Label // kindCreating or kindContainer
 	labelID      = "paddock.docker.id"
-	labelName    = "paddock.docker.name"
+	labelName    = containerlink.LabelName
+	labelImage   = containerlink.LabelImage
+	labelExit    = containerlink.LabelExit
+	labelFailed  = containerlink.LabelFailed
+	labelNetwork = "paddock.docker.network" // see Server.join
 	labelRemoved = "paddock.docker.removed" // the exit code; set before a removal, so that other servers do not take it for a failure
-	labelFailed  = "paddock.docker.failed"  // the fault code, after Paddock has failed the container
 )
 
 // The values of labelKind. A sandbox keeps the first if its server stops during the create. No server lists or renews
@@ -78,8 +81,12 @@ func (s *Server) sandboxes(ctx context.Context, text string) ([]client.Sandbox, 
 	list, err := retry(ctx, patience, func() ([]client.Sandbox, error) { return s.API.ListSandboxes(ctx, q) })
 	list = slices.DeleteFunc(list, func(sandbox client.Sandbox) bool { return !isContainer(&sandbox) })
 	for _, sandbox := range list {
-		if c, failure := s.knownByID(sandbox.Labels[labelID]), sharedFailure(&sandbox); c != nil && failure != nil {
+		switch c, failure := s.knownByID(sandbox.Labels[labelID]), sharedFailure(&sandbox); {
+		case c == nil:
+		case failure != nil:
 			_ = c.lose(failure) // later calls report it
+		case c.isAsleep() && !isAsleep(&sandbox): // Another server has woken it.
+			c.setAsleep(false)
 		}
 	}
 	return list, err
@@ -112,14 +119,15 @@ func (s *Server) locate(ctx context.Context, ref string) (*container, *client.Sa
 		return c, nil, nil
 	}
 	name := strings.TrimPrefix(ref, "/")
-	var failed *container // Another container may have taken its name.
+	var lost *container // Another container may have taken its name.
 	for _, c := range s.known() {
 		switch isPrefix := len(ref) >= 12 && strings.HasPrefix(c.id, ref); {
 		case c.name != name && !isPrefix:
+		case c.isAsleep(): // Nothing watches it, so it may be gone.
 		case c.failed() == nil:
 			return c, nil, nil
 		default:
-			failed = c
+			lost = c
 		}
 	}
 	sandbox, err := s.findSandbox(ctx, name)
@@ -128,8 +136,8 @@ func (s *Server) locate(ctx context.Context, ref string) (*container, *client.Sa
 		return nil, nil, err
 	case sandbox != nil:
 		return s.knownByID(sandbox.Labels[labelID]), sandbox, nil
-	case failed != nil:
-		return failed, nil, nil
+	case lost != nil:
+		return lost, nil, nil
 	}
 	return nil, nil, noSuchContainer(ref)
 }
@@ -169,28 +177,37 @@ func (s *Server) adopt(ctx context.Context, listed *client.Sandbox) (*container,
 		return nil, err
 	}
 	c := s.newContainer(sandbox)
-	c.failure = sharedFailure(sandbox)
-	if c.failure != nil {
-		c.cancel()
-	} else if err := c.connect(ctx, containerlink.PathInspect, struct{}{}); err != nil {
-		c.cancel()
-		return nil, err
+	record, complete := notedRecord(sandbox)
+	c.rest.asleep = c.load(record) == nil && complete
+	if failure := sharedFailure(sandbox); failure != nil {
+		_ = c.fail(failure) // later calls report it
+	} else if !c.rest.asleep {
+		if err := c.connect(ctx, containerlink.PathInspect, struct{}{}); err != nil {
+			c.cancel()
+			return nil, err
+		}
 	}
 	return s.register(c), nil
 }
 
 // all returns the tenant's containers, newest first. Clients inspect each one that a list has, and give up at an
-// error, so it leaves out those that have failed or do not respond.
-func (s *Server) all(ctx context.Context) ([]*container, error) {
+// error, so it leaves out those that have failed or do not respond. Unless stopped is set, it may leave out stopped ones too.
+func (s *Server) all(ctx context.Context, stopped bool) ([]*container, error) {
 	list, err := s.sandboxes(ctx, "")
 	if err != nil {
 		return nil, err
 	}
+	list = slices.DeleteFunc(list, func(sandbox client.Sandbox) bool { return !stopped && isAsleep(&sandbox) })
 	found := make([]*container, len(list))
 	var group errgroup.Group
 	group.SetLimit(maxParallel)
 	for i, sandbox := range list {
-		if found[i] = s.knownByID(sandbox.Labels[labelID]); found[i] != nil || sandbox.Unreachable {
+		found[i] = s.knownByID(sandbox.Labels[labelID])
+		if state, noted := notedState(&sandbox); found[i] != nil && noted && isAsleep(&sandbox) {
+			state.Version = found[i].current().Version
+			found[i].observe(state)
+		}
+		if found[i] != nil || sandbox.Unreachable {
 			continue
 		}
 		group.Go(func() error {
@@ -201,19 +218,21 @@ func (s *Server) all(ctx context.Context) ([]*container, error) {
 		})
 	}
 	_ = group.Wait() // never fails
-	found = slices.DeleteFunc(found, func(c *container) bool { return c == nil || c.failed() != nil })
+	found = slices.DeleteFunc(found, func(c *container) bool { return c == nil || c.isSpent() })
 	slices.SortFunc(found, func(a, b *container) int { return b.Created.Compare(a.Created) })
 	return found, nil
 }
 
-// renew postpones the expiry of the tenant's containers, except those that have failed. It also forgets old execs.
+// renew postpones the expiry of the tenant's containers, except those that have failed or are asleep. It also keeps the
+// server's images, and forgets old execs.
 func (s *Server) renew(ctx context.Context) {
 	s.pruneExecs()
+	s.renewHolds(ctx)
 	list, err := s.sandboxes(ctx, "")
 	var group errgroup.Group
 	group.SetLimit(maxParallel)
 	for _, sandbox := range list {
-		if c := s.knownByID(sandbox.Labels[labelID]); c != nil && c.failed() != nil || sharedFailure(&sandbox) != nil {
+		if c := s.knownByID(sandbox.Labels[labelID]); c != nil && c.isSpent() || sharedFailure(&sandbox) != nil || sandbox.Status != client.SandboxRunning {
 			continue
 		}
 		group.Go(func() error {
@@ -227,4 +246,11 @@ func (s *Server) renew(ctx context.Context) {
 	if err = errors.Join(err, group.Wait()); err != nil && ctx.Err() == nil {
 		s.Warn("containers expire unless a later renewal succeeds: " + err.Error())
 	}
+}
+
+// isSpent reports whether the container has failed, or has exited with --rm and has no client here that would remove it.
+func (c *container) isSpent() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.phase.isFailure() || c.phase == seen && c.Host.AutoRemove && c.state.Exits > 0 && !c.state.Running
 }

@@ -2,12 +2,14 @@ package dockerapi
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
 
@@ -25,6 +27,7 @@ var (
 // request is a call of the API.
 type request struct {
 	*http.Request
+	s   *Server
 	ref string // the container, exec or image that the path names
 }
 
@@ -34,7 +37,7 @@ func (r request) param(name string) string { return r.URL.Query().Get(name) }
 func (r request) flag(name string) bool { return isSet(r.param(name)) }
 
 func isSet(value string) bool {
-	return !slices.Contains([]string{"", "0", "no", "false", "none"}, strings.ToLower(strings.TrimSpace(value)))
+	return !slices.Contains([]string{"", "0", "no", "false", "none", "null", "[]", "{}"}, strings.ToLower(strings.TrimSpace(value)))
 }
 
 // A handler returns an error only if it has sent nothing.
@@ -52,17 +55,29 @@ var routes = []route{
 	{"GET /version", "", (*Server).version},
 	{"GET /info", "", (*Server).info},
 
-	{"GET /images/json", "all filters filter digests only_ids", (*Server).listImages},
+	{"GET /images/json", "all filters filter digests only_ids shared-size", (*Server).listImages},
 	{"POST /images/create", "fromImage tag platform", (*Server).pullImage},
 	{"GET /images/*/json", "", (*Server).inspectImage},
 	{"DELETE /images/*", "force noprune", (*Server).removeImage},
+	{"POST /images/*/tag", "repo tag force", (*Server).tagImage},
+	{"POST /images/prune", "filters", (*Server).pruneImages},
+	// The sizes of a build's sandboxes are flags of the server. Its cache needs no hint, and it always asks the registry.
+	{"POST /build", "dockerfile t q nocache buildargs labels target platform networkmode version rm forcerm pull cachefrom", (*Server).buildImage},
+	{"POST /commit", "container repo tag changes pause author comment", (*Server).commitContainer},
 
-	{"GET /containers/json", "all limit filters", (*Server).listContainers},
+	{"GET /networks", "filters", (*Server).listNetworks},
+	{"POST /networks/create", "", (*Server).createNetwork},
+	{"GET /networks/*", "verbose scope", (*Server).inspectNetwork},
+	{"DELETE /networks/*", "", (*Server).removeNetwork},
+	{"GET /volumes", "filters", (*Server).listVolumes},
+
+	{"GET /containers/json", "all limit filters size", (*Server).listContainers},
 	{"POST /containers/create", "name platform", (*Server).createContainer},
-	{"GET /containers/*/json", "", (*Server).inspectContainer},
+	{"GET /containers/*/json", "size", (*Server).inspectContainer},
 	{"DELETE /containers/*", "force v", (*Server).removeContainer},
 	{"POST /containers/*/start", "", onContainer((*container).serveStart)},
 	{"POST /containers/*/stop", "t signal", onContainer((*container).serveStop)},
+	{"POST /containers/*/restart", "t signal", onContainer((*container).serveRestart)},
 	{"POST /containers/*/kill", "signal", onContainer((*container).serveKill)},
 	{"POST /containers/*/wait", "condition", onContainer((*container).serveWait)},
 	{"POST /containers/*/pause", "", onContainer((*container).servePause)},
@@ -81,29 +96,25 @@ var routes = []route{
 }
 
 const (
-	useRegistry = "build the image elsewhere and push it to a registry, or build a template with `paddock tpl build` and name that as the image"
-	useCopy     = "copy files with `docker cp`, or put them in the image"
-	useNetwork  = "each container has its own network; publish ports with -p, and set the policy with the flags of `paddock docker`"
+	useClassic = "BuildKit is not available, so set DOCKER_BUILDKIT=0, and use `docker build` or `docker compose build`"
+	useNetwork = "each container has its own network; publish ports with -p, and set the policy with the flags of `paddock docker`"
 )
 
 // alternatives says what to use in place of the routes that are not served. The first match counts.
 var alternatives = []struct{ paths, instead string }{
-	{"/build /build/* /session /grpc", useRegistry},
-	{"/volumes /volumes/*", useCopy},
-	{"/networks /networks/*", useNetwork},
+	{"/build/prune", "use `paddock tpl prune`"},
+	{"/build/* /session /grpc", useClassic},
+	{"/volumes /volumes/*", useBind},
+	{"/networks/*", useNetwork},
 	{"/events", "use `docker wait`, or `paddock events`"},
-	{"/commit", "use `paddock tpl commit`"},
 	{"/auth", "store the login with `docker login` without DOCKER_HOST; a pull passes it on"},
 	{"/images/load", "use `paddock tpl create-from-image`, which uploads a local image"},
-	{"/images/*/tag", "name a template with `paddock tpl alias`"},
 	{"/images/get /images/*/get /images/*/push", "use `paddock tpl export`"},
-	{"/images/prune", "use `docker rmi`; an image that is not used for 48 hours is removed anyway"},
 	{"/containers/prune", "use `docker rm`"},
-	{"/containers/*/restart", "use `docker stop` and then `docker start`"},
 	{"/containers/*/stats", "use `paddock sandbox metrics`"},
 	{"/containers/*/top", "run ps with `docker exec`"},
 	{"/containers/*/update", "use `paddock sandbox resize`"},
-	{"/containers/*/rename", "choose the name when you create the container"},
+	{"/containers/*/rename", "choose the name when you create the container, and run `docker compose down` before you change a service"},
 	{"/containers/*/export /containers/*/changes", "use `docker cp`"},
 	{"/*", "use a real Docker engine, which can also run inside a sandbox"},
 }
@@ -126,9 +137,27 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Unlock()
 	w.Header().Set("Api-Version", apiVersion)
 	w.Header().Set("Ostype", "linux")
-	if err := s.dispatch(w, r); err != nil {
+	began := time.Now()
+	err := s.dispatch(w, r)
+	if err != nil {
+		s.noteRefusal(r, err)
 		writeError(w, err)
 	}
+	if s.Log != nil {
+		s.Log(describeCall(r, err, time.Since(began)))
+	}
+}
+
+// describeCall returns a line for the log of calls. It leaves out the values of build arguments, which may be secret.
+func describeCall(r *http.Request, err error, took time.Duration) string {
+	outcome, query := "ok", r.URL.Query()
+	if err != nil {
+		status, message := describe(err)
+		outcome = strconv.Itoa(status) + " " + message
+	}
+	query.Del("buildargs")
+	target := strings.TrimSuffix(r.URL.EscapedPath()+"?"+query.Encode(), "?")
+	return fmt.Sprintf("%s %.500s (%d ms): %s", r.Method, target, took.Milliseconds(), outcome)
 }
 
 func (s *Server) dispatch(w http.ResponseWriter, r *http.Request) error {
@@ -141,12 +170,16 @@ func (s *Server) dispatch(w http.ResponseWriter, r *http.Request) error {
 		if !ok {
 			continue
 		}
+		var unknown []unsupported
 		for name, values := range r.URL.Query() {
 			if !slices.Contains(strings.Fields(route.params), name) && slices.ContainsFunc(values, isSet) {
-				return refuse("the parameter "+strconv.Quote(name)+" of "+route.pattern, "leave it out")
+				unknown = append(unknown, unsupported{field: fault.Clip(name, 100), value: "of " + route.pattern})
 			}
 		}
-		return route.serve(s, w, request{r, ref})
+		if err := s.refuseOptions(unknown); err != nil {
+			return err
+		}
+		return route.serve(s, w, request{r, s, ref})
 	}
 	return unserved(r.Method, path)
 }
@@ -168,22 +201,23 @@ func stripVersion(path string) (string, error) {
 
 // unserved returns the refusal of a route.
 func unserved(method, path string) error {
-	status := http.StatusNotImplemented
 	// `docker inspect NAME` tries each kind of object, and goes on only after a 404.
-	for _, pattern := range []string{"GET /networks/*", "GET /volumes/*", "GET /plugins/*"} {
-		if _, ok := match(pattern, method+" "+path); ok {
-			status = http.StatusNotFound
+	for _, pattern := range []string{"GET /volumes/*", "DELETE /volumes/*", "GET /plugins/*"} {
+		if ref, ok := match(pattern, method+" "+path); ok {
+			return errorf(http.StatusNotFound, "no such volume or plugin: %.200s", ref)
 		}
 	}
 	var instead string
 	for _, a := range alternatives {
 		for pattern := range strings.FieldsSeq(a.paths) {
-			if _, ok := match(pattern, path); ok {
-				instead = cmp.Or(instead, a.instead)
+			if _, ok := match(pattern, path); ok && instead == "" {
+				if instead = a.instead; !strings.HasSuffix(pattern, "*") { // The refusal is then the same for each container.
+					path = pattern
+				}
 			}
 		}
 	}
-	return errorf(status, "paddock docker does not support %s %.200s: %s", method, path, cmp.Or(instead, "use a Docker client"))
+	return refusal{errorf(http.StatusNotImplemented, "paddock docker does not support %s %.200s: %s", method, path, cmp.Or(instead, "use a Docker client"))}
 }
 
 // onContainer adapts a method of the container that the path names.

@@ -17,6 +17,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
@@ -43,20 +45,33 @@ type Config struct {
 	Network           client.NetworkConfig
 	Wait              time.Duration // how long a create waits for capacity or quota
 	IgnoredCaps       []string      // capabilities that are dropped from requests
+	IgnoredOptions    []string      // options that are dropped from requests, instead of being refused
 	// Recording, unless it is nil, is the volume in which containers record their downloads or from which they replay
 	// them. The server names the task of each container after its image.
 	Recording *client.NamedVolumeMount
 
 	// Warn reports a problem that no response can carry. It is called concurrently.
 	Warn func(message string)
+	// Log, unless it is nil, gets a line for each call that has ended. It is called concurrently.
+	Log func(line string)
 }
 
-// Failure is a reason not to trust the results of a container.
+// Failure is a reason not to trust a harness's results.
 type Failure struct {
-	Container string // its name
-	Err       error
-	Missed    bool // the container asked for a download that its recording cannot give; otherwise Paddock has failed it
+	Subject string // the name of a container, or a call
+	Err     error
+	Kind    FailureKind
 }
+
+// FailureKind says what has gone wrong.
+type FailureKind int
+
+// The kinds of a Failure.
+const (
+	Failed  FailureKind = iota // Paddock has failed a container
+	Missed                     // a container has asked for a download that its recording cannot give
+	Refused                    // a client has asked for something unsupported to be made or run
+)
 
 // Server serves Docker's API for one tenant.
 type Server struct {
@@ -73,11 +88,14 @@ type Server struct {
 
 	imageConfigs sync.Map // template ID to imageConfig
 	imageIDs     sync.Map // image ID to image
+	holds        *holds
 
 	mu         sync.Mutex
 	containers map[string]*container // by ID
 	execs      map[string]*execution // by ID
 	trials     map[string]*trial     // by the ID of their container
+	networks   map[string]*network   // by name
+	warned     map[string]bool
 	failures   []Failure
 	cleanups   int       // stops and removals in progress
 	lastCall   time.Time // when the last call began, or the last cleanup ended
@@ -99,6 +117,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	s := &Server{
 		Config: c, tenant: caller.TenantID, tenantName: caller.Tenant, platform: limits.Platform,
 		containers: map[string]*container{}, execs: map[string]*execution{}, trials: map[string]*trial{},
+		networks: map[string]*network{}, warned: map[string]bool{}, holds: newHolds(),
 	}
 	if err := s.checkRecording(ctx); err != nil {
 		return nil, err
@@ -108,7 +127,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 }
 
 // Serve serves l and keeps the tenant's containers from expiring, until ctx ends. The containers keep running,
-// except those that record their downloads.
+// except those that record their downloads or have bind mounts.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	web := &http.Server{Handler: s, ReadHeaderTimeout: time.Minute, BaseContext: func(net.Listener) context.Context { return s.ctx }}
 	defer context.AfterFunc(ctx, func() { _ = web.Close() })()
@@ -118,15 +137,39 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	})
 	err := web.Serve(l)
 	s.learnFailures()
+	s.leave()
 	s.mu.Lock()
 	s.stop()
 	s.mu.Unlock()
 	s.work.Wait()
 	s.finishTrials()
+	s.releaseHolds()
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
 	return err
+}
+
+// leave stops the containers whose mounts nothing would copy any more, and pauses the sandboxes of those that have stopped.
+func (s *Server) leave() {
+	var group errgroup.Group
+	group.SetLimit(maxParallel)
+	for _, c := range slices.DeleteFunc(s.known(), func(c *container) bool { return c.failed() != nil }) {
+		group.Go(func() error {
+			if state := c.current(); c.mirrors != nil && state.Running {
+				s.Warn("stopping container " + c.name + ", because its bind mounts are copied only while this `paddock docker` runs")
+				_ = c.terminate(c.ctx, state, sigkill) // a failure has been recorded
+				if c.Host.AutoRemove {
+					_ = c.await(c.ctx, func() bool { return c.phase == removed })
+				}
+			}
+			if state := c.current(); !state.Running && state.Exits > 0 {
+				c.restNow()
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // never fails
 }
 
 // track makes Serve wait until done is called, unless it is already waiting.
@@ -176,14 +219,14 @@ func (s *Server) Failures() []Failure {
 
 func (s *Server) recordFailure(name string, err error) {
 	s.mu.Lock()
-	s.failures = append(s.failures, Failure{Container: name, Err: err})
+	s.failures = append(s.failures, Failure{Subject: name, Err: err})
 	s.mu.Unlock()
 	s.Warn("Paddock failed container " + name + ": " + err.Error())
 }
 
 func (s *Server) recordMiss(name string, err error) {
 	s.mu.Lock()
-	s.failures = append(s.failures, Failure{Container: name, Err: err, Missed: true})
+	s.failures = append(s.failures, Failure{Subject: name, Err: err, Kind: Missed})
 	s.mu.Unlock()
 	s.Warn("container " + name + " missed a download: " + err.Error())
 }

@@ -1,12 +1,15 @@
 package dockerapi
 
 import (
+	"context"
 	"encoding/binary"
 	"io"
 	"net"
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // The channels of Docker's multiplexed streams.
@@ -78,6 +81,13 @@ func hijack(w http.ResponseWriter, r request, terminal bool) (*hijacked, error) 
 func (h *hijacked) hungUp() bool {
 	_, err := h.conn.Write(nil)
 	return err != nil
+}
+
+// awaitHangUp discards the client's input, and returns when the client has closed its end or ctx ends.
+func (h *hijacked) awaitHangUp(ctx context.Context) {
+	_, _ = io.Copy(io.Discard, h.input) // the client may close only its input, and go on reading
+	for !h.hungUp() && backoff.Sleep(ctx, 250*time.Millisecond) == nil {
+	}
 }
 
 // close ends the stream. Closing a socket with unread input would reset it, and the client would report an error.

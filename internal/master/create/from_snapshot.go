@@ -134,6 +134,10 @@ func inheritContainer(c, was client.Container) client.Container {
 	c.WorkingDir = cmp.Or(c.WorkingDir, was.WorkingDir)
 	c.DNS = cmp.Or(c.DNS, was.DNS)
 	c.RLimit = cmp.Or(c.RLimit, was.RLimit)
+	c.MaxProcesses = cmp.Or(c.MaxProcesses, was.MaxProcesses)
+	if len(c.Tmpfs) == 0 {
+		c.Tmpfs = was.Tmpfs
+	}
 	if len(c.VolumeMounts) == 0 {
 		c.VolumeMounts = was.VolumeMounts
 	}

@@ -60,6 +60,10 @@ func (svc *Service) serveInfo(r *http.Request) (resp client.SandboxResponse, err
 	view := sandboxView(s, tenant)
 	if tokens && auth.PrincipalOf(ctx).CanWrite() && CheckNotBuilding(ctx, s) == nil {
 		view = ViewWithTokens(s, tenant)
+		var request client.SandboxCreateRequest
+		if json.Unmarshal(s.Request, &request) == nil { // An unreadable request must not hide the sandbox.
+			view.Annotations = request.Annotations
+		}
 	}
 	view.ShmBytes = shm
 	view.E2B = spec.E2B(s)

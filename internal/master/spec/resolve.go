@@ -27,6 +27,7 @@ type Resolved struct {
 	GPUTypes  []string       // the acceptable types of Resources.GPUs; empty: any
 	OpenFiles uint64         // 0: the driver's default
 
+	Hostname      string // empty for the sandbox's ID
 	Command       []string
 	Envs          map[string]string
 	WorkingDir    string
@@ -88,6 +89,9 @@ func Resolve(image template.ImageConfig, t StoredTemplate, req client.SandboxCre
 	var requested *client.ResourceSpec
 	for _, c := range req.Containers {
 		requested = c.Resources
+		if err := r.confine(c); err != nil {
+			return r, err
+		}
 	}
 	if r.Resources, err = Resources(t.Overrides, requested, disk); err != nil {
 		return r, err
@@ -107,7 +111,7 @@ func (r *Resolved) HostRequest() *hostpb.CreateSandboxRequest {
 		Resources: &hostpb.Resources{
 			MilliCpu: size.MilliCPU, MemBytes: size.MemBytes, DiskBytes: size.DiskBytes, Slots: size.Slots, Gpus: size.GPUs,
 		},
-		Command: r.Command, Envs: r.Envs, WorkingDir: r.WorkingDir, User: r.User,
+		Hostname: r.Hostname, Command: r.Command, Envs: r.Envs, WorkingDir: r.WorkingDir, User: r.User,
 		PreferredUser: r.PreferredUser, Probe: probeProto(r.Probe),
 		Privileges: r.Privileges, Mounts: r.Mounts, Egress: r.Egress, ExposedPorts: HostPorts(r.Ports), Resolver: r.Resolver,
 		Downloads: r.Downloads,

@@ -33,6 +33,9 @@ func (svc *Service) serveBuild(r *http.Request, b client.BuildRequest) (resp cli
 		WritableLayerSize: b.WritableLayerSize, ExposedPorts: b.ExposedPorts, DistributionScope: b.DistributionScope, Overrides: b.Overrides,
 		Priority: b.Priority, Distribution: b.Distribution, WithCubeCA: b.WithCubeCA, Network: b.Network,
 	}
+	if len(b.Build.Labels) > 0 && !b.Build.AsImage {
+		return resp, fault.New(fault.InvalidInput, "build.labels needs build.as_image, because other templates keep no labels")
+	}
 	if b.Build.Dockerfile == "" {
 		req.SourceImageRef = client.BuildRefPrefix + "steps"
 	}

@@ -3,6 +3,7 @@ package templates
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
@@ -28,6 +29,8 @@ import (
 // commitRequestPrefix starts the request ID of a snapshot taken for a commit.
 const commitRequestPrefix = "commit:"
 
+const maxCommitConfig = 256 << 10 // bytes
+
 // serveCommit creates a template from the disk of a sandbox or snapshot. It submits a build with
 // the snapshot as its image, and responds with the job.
 func (svc *Service) serveCommit(r *http.Request, req client.CommitRequest) (resp client.JobResponse, err error) {
@@ -49,6 +52,8 @@ func checkCommit(r client.CommitRequest) error {
 		}
 	}
 	switch {
+	case r.Image != nil && (len(r.Image.Config) > maxCommitConfig || !json.Valid([]byte(r.Image.Config))):
+		return fault.New(fault.InvalidInput, "image.config must be JSON of at most %d KiB", maxCommitConfig>>10)
 	case (r.SandboxID == "") == (r.SnapshotID == ""):
 		return fault.New(fault.InvalidInput, "exactly one of sandbox_id and snapshot_id is required")
 	case r.SnapshotID != "":
@@ -96,6 +101,10 @@ func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (templ
 		build, owner = k.FromImageRequest, n.Tenant
 		build.RequestID, build.Alias, build.SourceImageRef, build.EnvdSHA256, build.Priority, build.DistributionScope = req.RequestID, req.Alias, client.SnapshotRefPrefix+string(n.ID), "", 0, nil
 		build.Build, build.WritableLayerSize = nil, cmp.Or(was.WritableLayerSize, build.WritableLayerSize)
+		if build.Commit = req.Image; req.Image != nil && build.Overrides != nil {
+			o := build.Overrides
+			o.Command, o.Args, o.Envs, o.WorkingDir, o.Probe = nil, nil, nil, "", nil
+		}
 		return audit.Record(audit.For(ctx, owner), tx, audit.ActionSandboxCommit, string(n.SandboxID), "snapshot", string(n.ID), "alias", req.Alias)
 	})
 	if err == nil {

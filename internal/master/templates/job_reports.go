@@ -309,8 +309,8 @@ func registerArtifact(ctx context.Context, tx *store.Tx, j template.Job, rep rol
 	case template.ArtifactReady:
 		// Bump the version even if nothing changed, so that a concurrent release conflicts.
 		if stored := rep.Reused || a.Backend == rep.StorageBackend && a.Location == rep.ObjectKey; stored && a.SHA256 == rep.Ext4SHA256 && checkServable(a) == nil {
-			if c := rep.ImageConfig; c != nil && a.HealthCheck == "" { // Releases up to 0.6.0 did not store it.
-				a.HealthCheck = c.HealthCheck
+			if c := rep.ImageConfig; c != nil && a.HealthCheck+a.StopSignal == "" && a.Labels == nil { // Releases up to 0.6.0 did not store them.
+				a.HealthCheck, a.StopSignal, a.Labels = c.HealthCheck, c.StopSignal, c.Labels
 			}
 			_, err = templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactStored)
 			return err

@@ -116,6 +116,9 @@ func checkImage(r *client.FromImageRequest) error {
 	if r.Build != nil {
 		return fault.New(fault.InvalidInput, "build: to build a Dockerfile, use %s", roleapi.PathBuild)
 	}
+	if r.Commit != nil {
+		return fault.New(fault.InvalidInput, "commit: to commit a sandbox, use %s", roleapi.PathSandboxCommit)
+	}
 	r.SourceImageRef = strings.TrimSpace(r.SourceImageRef)
 	ref := r.SourceImageRef
 	if strings.HasPrefix(ref, client.UploadRefPrefix) {

@@ -35,6 +35,9 @@ func visibleRequest(ctx context.Context, stored []byte) (json.RawMessage, error)
 			}
 		}
 	}
+	if k.Commit != nil {
+		k.Commit.Config = hiddenValue
+	}
 	if k.Build != nil {
 		hideBuildValues(k.Build)
 	}

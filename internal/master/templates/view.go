@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
@@ -55,25 +56,31 @@ func templateView(d template.Definition) client.Template {
 	return client.Template{
 		TemplateID: string(d.ID), Tenant: d.Tenant, Shared: d.Shared, Alias: d.Alias, DisplayName: d.Alias, InstanceType: d.InstanceType, Version: "v2", Status: roleapi.TemplateStatus.WireName(d.State), LastError: d.Error,
 		ArtifactID: string(d.ArtifactID), CreatedAt: httpapi.Timestamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID), Driver: k.Driver, Distribution: k.Distribution, Resources: templateSizes(k.FromImageRequest),
+		IsImage: k.Commit != nil || k.Build != nil && k.Build.AsImage,
 	}
 }
 
 func templateViews(ctx context.Context, tx *store.Tx, list []template.Definition) ([]client.Template, error) {
 	ids := make([]template.ArtifactID, 0, len(list))
+	names := make([]template.ID, 0, len(list))
 	for _, d := range list {
-		ids = append(ids, d.ArtifactID)
+		ids, names = append(ids, d.ArtifactID), append(names, d.ID)
 	}
-	backends, err := templatedb.Backends(ctx, tx, ids)
+	backends, backendsErr := templatedb.Backends(ctx, tx, ids)
+	sizes, sizesErr := templatedb.Sizes(ctx, tx, ids)
+	tags, tagsErr := templatedb.TagsByTemplate(ctx, tx, callerTenant(ctx), names)
+	pulled, pulledErr := templatedb.ImageTemplates(ctx, tx, names)
 	page := make([]client.Template, 0, len(list))
 	for _, d := range list {
 		t := templateView(d)
-		t.Backend = backends[d.ArtifactID]
+		t.Backend, t.Tags, t.IsImage = backends[d.ArtifactID], tags[d.ID], t.IsImage || slices.Contains(pulled, d.ID)
+		t.SizeBytes, _ = strconv.ParseInt(sizes[d.ArtifactID], 10, 64) // 0 without an artifact
 		if !auth.PrincipalOf(ctx).Sees(d.Tenant) {
 			t.Tenant, t.JobID, t.ArtifactID, t.Backend, t.LastError = "", "", "", "", ""
 		}
 		page = append(page, t)
 	}
-	return page, err
+	return page, cmp.Or(backendsErr, sizesErr, tagsErr, pulledErr)
 }
 
 // unpublishedView describes a template that exists only as a running or failed job.
@@ -132,8 +139,10 @@ func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, re
 		if err != nil && !errors.Is(err, fault.ArtifactNotFound) {
 			return t, err
 		}
-		if a.Users != nil || a.Devcontainer != "" || a.HealthCheck != "" {
-			t.Image = &client.TemplateImage{User: a.User, Users: a.Users, DevcontainerMetadata: a.Devcontainer, HealthCheck: healthCheckOf(a.HealthCheck)}
+		if a.Users != nil || a.Devcontainer != "" || a.HealthCheck != "" || a.StopSignal != "" || len(a.Labels) > 0 {
+			t.Image = &client.TemplateImage{
+				User: a.User, Users: a.Users, DevcontainerMetadata: a.Devcontainer, HealthCheck: healthCheckOf(a.HealthCheck), Labels: a.Labels, StopSignal: a.StopSignal,
+			}
 		}
 	}
 	if d.State == template.Deleting {

@@ -43,7 +43,6 @@ type stat struct {
 
 type packer struct {
 	ctx     context.Context // a packer lasts for one call of Pack
-	root    *os.Root
 	out     *tar.Writer
 	o       PackOptions
 	budget  budget
@@ -59,11 +58,11 @@ type packer struct {
 // already been written.
 func Pack(ctx context.Context, w io.Writer, root *os.Root, o PackOptions) (skipped int, err error) {
 	out := tar.NewWriter(w)
-	p := &packer{ctx: ctx, root: root, out: out, o: o, budget: budget{limits: o.Limits}, links: map[inode]string{}}
+	p := &packer{ctx: ctx, out: out, o: o, budget: budget{limits: o.Limits}, links: map[inode]string{}}
 	first := cmp.Or(o.Only, ".")
 	info, err := root.Lstat(first)
 	if err == nil {
-		err = p.add(first, info)
+		err = p.add(root, first, info)
 	}
 	if err != nil {
 		return p.skipped, err
@@ -71,7 +70,8 @@ func Pack(ctx context.Context, w io.Writer, root *os.Root, o PackOptions) (skipp
 	return p.skipped, out.Close()
 }
 
-func (p *packer) add(name string, info fs.FileInfo) error {
+// add packs an entry of the directory dir. Opening each directory once keeps the cost of a file independent of its depth.
+func (p *packer) add(dir *os.Root, name string, info fs.FileInfo) error {
 	if err := p.ctx.Err(); err != nil {
 		return err
 	}
@@ -87,14 +87,14 @@ func (p *packer) add(name string, info fs.FileInfo) error {
 	}
 	switch first, seen := p.links[st.inode]; {
 	case info.IsDir():
-		return p.addDir(h)
+		return p.addDir(dir, h)
 	case seen && st.hardLinked:
 		h.Typeflag, h.Linkname = tar.TypeLink, first
 		return p.header(h)
 	case info.Mode()&fs.ModeSymlink != 0:
-		return p.addLink(h, st)
+		return p.addLink(dir, h, st)
 	case info.Mode().IsRegular():
-		return p.addFile(h, info, st)
+		return p.addFile(dir, h, info, st)
 	}
 	p.skipped++
 	return nil
@@ -122,9 +122,14 @@ func (p *packer) renamed(h tar.Header) *tar.Header {
 	return &h
 }
 
-func (p *packer) addDir(h *tar.Header) error {
+func (p *packer) addDir(parent *os.Root, h *tar.Header) error {
 	name := h.Name
-	d, err := p.root.Open(name)
+	dir, err := parent.OpenRoot(path.Base(name))
+	if err != nil {
+		return ignoreNotExist(err)
+	}
+	defer dir.Close()
+	d, err := dir.Open(".")
 	if err != nil {
 		return ignoreNotExist(err)
 	}
@@ -141,9 +146,9 @@ func (p *packer) addDir(h *tar.Header) error {
 		if p.o.Exclude != nil && p.o.Exclude(child) {
 			continue
 		}
-		info, err := p.root.Lstat(child)
+		info, err := dir.Lstat(entry.Name())
 		if err == nil {
-			err = p.add(child, info)
+			err = p.add(dir, child, info)
 		}
 		if ignoreNotExist(err) != nil {
 			return err
@@ -152,9 +157,9 @@ func (p *packer) addDir(h *tar.Header) error {
 	return nil
 }
 
-func (p *packer) addLink(h *tar.Header, st stat) (err error) {
+func (p *packer) addLink(dir *os.Root, h *tar.Header, st stat) (err error) {
 	h.Typeflag = tar.TypeSymlink
-	if h.Linkname, err = localfs.Readlink(p.root, h.Name); err != nil {
+	if h.Linkname, err = localfs.Readlink(dir, path.Base(h.Name)); err != nil {
 		return ignoreNotExist(err)
 	}
 	if st.hardLinked {
@@ -163,8 +168,8 @@ func (p *packer) addLink(h *tar.Header, st stat) (err error) {
 	return p.header(h)
 }
 
-func (p *packer) addFile(h *tar.Header, info fs.FileInfo, st stat) error {
-	f, err := p.root.OpenFile(h.Name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe may have replaced the file
+func (p *packer) addFile(dir *os.Root, h *tar.Header, info fs.FileInfo, st stat) error {
+	f, err := dir.OpenFile(path.Base(h.Name), os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe may have replaced the file
 	if err != nil {
 		return ignoreNotExist(err)
 	}

@@ -38,6 +38,8 @@ type UnpackOptions struct {
 	// SystemRoot says that the target is the / of a sandbox. Its own links to directories, such as /lib,
 	// are then followed and kept, because replacing one by a directory would hide the system's files.
 	SystemRoot bool
+	// Container, if not nil, applies Docker's rules. The root must then be the container's /.
+	Container *ContainerRules
 	// Guard, if not nil, checks where the archive's symbolic links lead.
 	Guard *LinkGuard
 	// OnHoles, if not nil, is called for each complete file in which blocks of zeros have become holes.
@@ -139,8 +141,8 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	if h.Typeflag == tar.TypeXGlobalHeader {
 		return nil
 	}
-	name, err := cleanName(h.Name)
-	if err != nil {
+	name, err := u.place(h.Name)
+	if err != nil || u.o.Container != nil && name == "" && h.Typeflag == tar.TypeDir {
 		return err
 	}
 	if err := u.budget.take(max(0, h.Size)); err != nil {
@@ -156,7 +158,7 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		}
 		return u.dir(u.physical(name), h)
 	}
-	if name == "." {
+	if name == "." || name == "" {
 		return fault.New(fault.ArchiveRefused, "entry %q: the archive's root must be a directory", h.Name)
 	}
 	name = u.physical(name)
@@ -164,13 +166,16 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return err
 	}
 	switch h.Typeflag {
-	case tar.TypeReg:
+	case tar.TypeReg, tar.TypeGNUSparse:
 		err = u.replace(name, func(at string) error { return u.newFile(at, h, content) })
 	case tar.TypeSymlink:
 		err = u.linkEntry(name, h)
 	case tar.TypeLink:
 		err = u.hardLink(name, h)
 	default:
+		if u.o.Container != nil && slices.Contains([]byte{tar.TypeFifo, tar.TypeChar, tar.TypeBlock}, h.Typeflag) {
+			return entryError(name, u.replace(name, func(at string) error { return u.special(at, h) }))
+		}
 		return fault.New(fault.ArchiveRefused, "entry %q: devices, pipes and unknown file types are not supported", name)
 	}
 	return entryError(name, err)
@@ -318,7 +323,9 @@ func (u *unpacker) replace(name string, create func(at string) error) error {
 	}
 	if old.IsDir() {
 		clear(u.checked) // a file system that ignores case has other names for it
-		if err = u.root.Remove(name); errors.Is(err, fs.ErrExist) {
+		if u.o.Container != nil {
+			err = u.root.RemoveAll(name)
+		} else if err = u.root.Remove(name); errors.Is(err, fs.ErrExist) {
 			err = fault.New(fault.ArchiveRefused, "it would replace a non-empty directory of the target; remove that one first")
 		}
 	}
@@ -387,7 +394,7 @@ func (u *unpacker) symlink(name string, h *tar.Header) error {
 }
 
 func (u *unpacker) hardLink(name string, h *tar.Header) error {
-	target, err := cleanName(h.Linkname)
+	target, err := u.place(h.Linkname)
 	if err != nil {
 		return err
 	}

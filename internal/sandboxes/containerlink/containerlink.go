@@ -3,7 +3,7 @@
 // The guest holds all of the container's state, so any number of clients see the same one. Clients reach the
 // guest's port through the master, with the sandbox's access token. Each call has the same effect when it is
 // repeated, so a client whose connection breaks sends it again. Calls are POST requests with JSON bodies,
-// except those of PathStat and PathArchive.
+// except those of PathStat, PathArchive and PathMount.
 package containerlink
 
 import (
@@ -16,6 +16,15 @@ const (
 	Port = 49983
 	// Label marks the sandbox of a container.
 	Label = "paddock.docker"
+	// LabelName, LabelImage and LabelFailed show a container in lists of sandboxes.
+	LabelName   = Label + ".name"
+	LabelImage  = Label + ".image"
+	LabelFailed = Label + ".failed" // the fault code, after Paddock has failed the container
+	// LabelExit describes the end of a container's last run, from when its sandbox is paused until its next start. It begins
+	// with the exit code and a space.
+	LabelExit = Label + ".exit"
+	// TrailerError says why an archive ends early.
+	TrailerError = "X-Paddock-Error"
 	// HeaderToken has the sandbox's access token.
 	HeaderToken = "X-Access-Token"
 	// HeaderCode has the fault code of an error. A guest that lacks these routes responds with 404 and no code.
@@ -35,14 +44,21 @@ const (
 	PathRead    = "/container/read"    // Read; Output
 	PathWrite   = "/container/write"   // Write; none
 	PathClose   = "/container/close"   // Read; State
-	PathStat    = "/container/stat"    // GET with ?path=; Stat
+	PathRest    = "/container/rest"    // Rest; State
+	// PathMount takes the changes to the source of Spec.Mounts[?index=], and responds with those to its target: see package mirror.
+	// ?run= is State.Exits, and ?sequence= counts that run's calls from 1. The first empties the target. ?last=true follows the exit.
+	PathMount = "/container/mount"
+	PathStat  = "/container/stat" // GET with ?path=; Stat
 	// PathArchive is a tar archive of ?path= for GET. PUT extracts one into that directory. There, ?user= gives the
 	// files to a user, and ?keep_kinds=true forbids replacing a directory with a file or the reverse.
 	PathArchive = "/container/archive"
 )
 
-// LogSize bounds the memory that a container's log takes in the guest.
-const LogSize = 8 << 20
+// LogSize bounds a container's log, which is a file in its sandbox.
+const LogSize = 1 << 30
+
+// StateDir is where the guest keeps the container's log and its record, in / or else in /run.
+const StateDir = ".paddock-container"
 
 // Spec describes a container's main process.
 type Spec struct {
@@ -56,8 +72,50 @@ type Spec struct {
 	Size      Size     `json:"size,omitzero"`
 	// OpenFiles, if not zero, is the soft and the hard limit of each process. The sandbox must have that hard limit.
 	OpenFiles [2]uint64 `json:"open_files,omitzero"`
+	// Shielded makes the main process ignore the signals from inside that it does not handle, as PID 1 would, where the kernel can.
+	Shielded bool `json:"shielded,omitempty"`
+	// Lasting makes the container outlast a restart of its guest, as a stopped one.
+	Lasting bool     `json:"lasting,omitempty"`
+	Hosts   []Host   `json:"hosts,omitempty" max:"1000"`
+	Scratch []string `json:"scratch,omitempty" max:"32"` // directories that are emptied before each later run
+	Mounts  []Mount  `json:"mounts,omitempty" max:"64"`
+	Check   *Check   `json:"check,omitempty"`
 	// Details is kept for clients. The guest does not read it.
 	Details []byte `json:"details,omitempty"`
+}
+
+// Host is an entry of /etc/hosts.
+type Host struct {
+	Name    string `json:"name"`
+	Address string `json:"address,omitempty"` // empty for the container's own
+}
+
+// Mount is a path whose files a client copies in both directions.
+type Mount struct {
+	Target   string `json:"target"`
+	File     bool   `json:"file,omitempty"`
+	ReadOnly bool   `json:"read_only,omitempty"` // nothing is copied back
+}
+
+// Check is a health check. The fields have Docker's meanings, and none is zero except StartPeriod.
+type Check struct {
+	Command                                       []string `max:"32768"`
+	Interval, Timeout, StartPeriod, StartInterval time.Duration
+	Retries                                       int
+}
+
+// Health is the state of a Check. It has Docker's field names.
+type Health struct {
+	Status        string // starting, healthy or unhealthy
+	FailingStreak int
+	Log           []CheckResult // only the last
+}
+
+// CheckResult is one attempt of a Check.
+type CheckResult struct {
+	Start, End time.Time
+	ExitCode   int
+	Output     string
 }
 
 // Size is the size of a terminal.
@@ -87,6 +145,13 @@ type State struct {
 	StartedAt  time.Time `json:"started_at,omitzero"`
 	FinishedAt time.Time `json:"finished_at,omitzero"`
 	Readers    int       `json:"readers,omitempty"` // open readers of the log
+	Health     *Health   `json:"health,omitempty"`
+	// StraySignal is the signal that ended the last run of a Shielded process, although no client had sent one.
+	StraySignal int `json:"stray_signal,omitempty"`
+	// Interrupted says that the last run ended because the guest did.
+	Interrupted bool   `json:"interrupted,omitempty"`
+	LogError    string `json:"log_error,omitempty"` // why the log lacks output
+	Resting     bool   `json:"resting,omitempty"`   // see Rest
 	// Ports is the value from the last Start.
 	Ports []byte `json:"ports,omitempty"`
 }
@@ -117,13 +182,18 @@ type Signal struct {
 	Number int    `json:"number"`
 }
 
+// Rest begins or ends the wait of a stopped container for a pause of its sandbox. While State.Resting is set, the guest holds
+// off the calls whose effect that pause would undo.
+type Rest struct {
+	Resting bool `json:"resting"`
+}
+
 // Pause stops or continues all processes of a running container.
 type Pause struct {
 	Paused bool `json:"paused"`
 }
 
-// Open adds a reader of the log. The log keeps what a reader has not read, and blocks the container's output
-// when it is full. A reader that makes no call for two minutes is closed.
+// Open adds a reader of the log. A reader that makes no call for two minutes is closed.
 type Open struct {
 	Reader  string `json:"reader"`            // an ID that the client chooses
 	History bool   `json:"history,omitempty"` // begin with the oldest entry, instead of the next

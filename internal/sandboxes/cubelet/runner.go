@@ -151,7 +151,7 @@ func (env *environment) runtimeSandbox(e journal.Entry, group *cgroup.Group) run
 		Args: []string{guestPath}, Env: vars, IdlePort: guestclient.GuestPort,
 		Log: filepath.Join(dir, "log"), Files: env.rootFiles(e), Join: group.Command, OpenFiles: e.OpenFiles,
 		Image: env.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes,
-		MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,
+		WorkDir: e.WorkingDir, MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,
 		OneCore: env.canPin(e.Driver) && fitsOneCore(e.Resources), Throwaway: e.Throwaway,
 	}
 }

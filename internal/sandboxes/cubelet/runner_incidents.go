@@ -128,7 +128,7 @@ func (s *Runner) noteDiskUse(bytes int64) {
 
 // noteLimit records that the sandbox has reached a limit count times in all.
 func (s *Runner) noteLimit(kind sandbox.IncidentKind, count int64, at time.Time) {
-	if count <= 0 {
+	if count <= 0 || kind == sandbox.IncidentProcessLimit && s.spec.Privileges != nil && s.spec.Privileges.MaxProcesses > 0 {
 		return
 	}
 	var detail string

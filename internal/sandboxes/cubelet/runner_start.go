@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/readiness"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // runCreate claims the warm sandbox of s or boots a new one, then activates it.
@@ -58,7 +59,11 @@ func (s *Runner) boot(ctx context.Context) error {
 	parts.Go(func() error { return s.timed(ctx, "network", func() error { return s.setUpNetwork(ctx) }) })
 	parts.Go(func() error {
 		return s.timed(ctx, "cgroup", func() error {
-			err := s.group.Create(cgroup.Limits{MemBytes: s.cgroupMemory(), PIDs: maxPIDs})
+			limits := cgroup.Limits{MemBytes: s.cgroupMemory(), PIDs: maxPIDs}
+			if s.spec.Driver == host.DriverOCI { // The other drivers have a kernel that counts.
+				limits.PIDs = s.box.Tasks()
+			}
+			err := s.group.Create(limits)
 			if err == nil && s.box.Unnamed {
 				err = s.group.SetCPUWeight(warmCPUWeight)
 			}

@@ -1,10 +1,10 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -34,7 +34,11 @@ type container struct {
 	main       *process // nil unless the container runs
 	size       containerlink.Size
 	lastSignal string
+	signaled   bool // a client has sent the current run a signal
 	log        containerLog
+	dir        string // has the log and the record of a lasting container
+
+	mounts []containerMount
 }
 
 func (g *Guest) addContainerRoutes(mux *http.ServeMux) {
@@ -49,6 +53,8 @@ func (g *Guest) addContainerRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+containerlink.PathRead, containerRoute(g, (*container).read))
 	mux.HandleFunc("POST "+containerlink.PathWrite, containerRoute(g, (*container).write))
 	mux.HandleFunc("POST "+containerlink.PathClose, containerRoute(g, (*container).closeReader))
+	mux.HandleFunc("POST "+containerlink.PathRest, containerRoute(g, (*container).rest))
+	mux.HandleFunc("POST "+containerlink.PathMount, g.serveContainerMount)
 	mux.HandleFunc("GET "+containerlink.PathStat, statContainerPath)
 	mux.HandleFunc("GET "+containerlink.PathArchive, g.packContainerPath)
 	mux.HandleFunc("PUT "+containerlink.PathArchive, g.unpackContainerPath)
@@ -57,17 +63,17 @@ func (g *Guest) addContainerRoutes(mux *http.ServeMux) {
 // containerRoute serves a method of the container. The method runs with c.mu held.
 func containerRoute[In, Out any](g *Guest, serve func(*container, context.Context, In) (Out, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		c := g.container.Load()
-		if c == nil {
-			httpError(w, apiErrorf(connect.CodeNotFound, fault.NotFound, "the sandbox has no container"))
-			return
-		}
 		var in In
 		var out Out
-		err := readJSON(r, "container", maxContainerRequest, &in)
+		c, err := g.findContainer()
+		if err == nil {
+			err = readJSON(r, "container", maxContainerRequest, &in)
+		}
 		if err == nil {
 			c.mu.Lock()
-			out, err = serve(c, r.Context(), in)
+			if err = c.checkAwake(r.URL.Path); err == nil {
+				out, err = serve(c, r.Context(), in)
+			}
 			c.mu.Unlock()
 		}
 		if err != nil {
@@ -76,45 +82,6 @@ func containerRoute[In, Out any](g *Guest, serve func(*container, context.Contex
 		}
 		writeJSON(w, http.StatusOK, out)
 	}
-}
-
-// createContainer serves containerlink.PathCreate. A sandbox keeps its first container.
-func (g *Guest) createContainer(w http.ResponseWriter, r *http.Request) {
-	c := &container{g: g}
-	c.changed.L = &c.mu
-	err := readJSON(r, "container", maxContainerRequest, &c.spec)
-	if err == nil && len(c.spec.Command) == 0 {
-		err = badInput("a container needs a command")
-	}
-	if err == nil {
-		err = fileError(c.spec.Dir, os.MkdirAll(c.spec.Dir, 0o755)) //nolint:gosec // every user of the container may enter it
-	}
-	if err == nil && c.spec.OpenFiles[1] != 0 {
-		err = limitOpenFiles(syscall.Rlimit{Cur: c.spec.OpenFiles[0], Max: c.spec.OpenFiles[1]})
-	}
-	if err != nil {
-		httpError(w, err)
-		return
-	}
-	c.size = c.spec.Size
-	g.container.CompareAndSwap(nil, c)
-	c = g.container.Load()
-	c.mu.Lock()
-	record, _ := c.inspect(r.Context(), struct{}{}) // it never fails
-	c.mu.Unlock()
-	writeJSON(w, http.StatusOK, record)
-}
-
-// limitOpenFiles sets the guest's own limit, which every process inherits.
-func limitOpenFiles(want syscall.Rlimit) error {
-	var have syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &have); err != nil {
-		return err
-	}
-	if want.Max > have.Max {
-		return badInput("the sandbox's host allows only %d open files, not %d", have.Max, want.Max)
-	}
-	return syscall.Setrlimit(syscall.RLIMIT_NOFILE, &want)
 }
 
 // admit lets a command start, unless the sandbox has a container that does not run. Until done is called, the
@@ -201,8 +168,14 @@ func (c *container) start(_ context.Context, s containerlink.Start) (containerli
 	c.state.PID = p.child.pid
 	c.state.StartedAt = p.startedAt.UTC()
 	c.state.Ports = s.Ports
+	c.state.StraySignal, c.state.Interrupted, c.signaled = 0, false, false
 	c.setAdmits(true, nil)
+	if c.spec.Check != nil {
+		c.state.Health = &containerlink.Health{Status: "starting"}
+		go c.checkHealth(p)
+	}
 	c.publish()
+	c.save()
 	go func() {
 		defer stop()
 		c.supervise(p, sub)
@@ -215,6 +188,7 @@ func (c *container) recordFailedStart(cause string, exitCode int) containerlink.
 	c.state.ExitCode = exitCode
 	c.state.Exits++
 	c.publish()
+	c.save()
 	return c.state
 }
 
@@ -230,11 +204,11 @@ func startFailureStatus(err error) int {
 
 func (c *container) launch(sub *subscriber) (*process, error) {
 	user, err := c.g.lookupUser(c.spec.User)
-	if err != nil {
+	if err = cmp.Or(err, c.prepareRun()); err != nil {
 		return nil, err
 	}
 	config := &envdpb.ProcessConfig{Cmd: c.spec.Command[0], Args: c.spec.Command[1:], Cwd: &c.spec.Dir}
-	l := launchSpec{config: config, user: user, stdin: c.spec.OpenInput, containerMain: true}
+	l := launchSpec{config: config, user: user, stdin: c.spec.OpenInput, containerMain: true, shielded: c.spec.Shielded}
 	if c.spec.Terminal {
 		l.pty = &envdpb.PTY{Size: &envdpb.PTY_Size{Rows: c.size.Rows, Cols: c.size.Columns}}
 	}
@@ -283,6 +257,9 @@ func (c *container) recordExit(p *process) {
 	c.state.ExitCode = p.child.status.ExitStatus()
 	if p.child.status.Signaled() {
 		c.state.ExitCode = 128 + int(p.child.status.Signal())
+		if c.isStray(p.child.status.Signal()) {
+			c.state.StraySignal = int(p.child.status.Signal())
+		}
 	}
 	c.state.Running = false
 	c.state.Paused = false
@@ -290,6 +267,16 @@ func (c *container) recordExit(p *process) {
 	c.state.FinishedAt = p.endedAt.UTC()
 	c.state.Exits++
 	c.publish()
+	c.save()
+}
+
+// isStray reports whether the main process would have survived the signal that ended it, had it been PID 1.
+func (c *container) isStray(signal syscall.Signal) bool {
+	sent := []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2}
+	if !c.spec.Terminal { // which sends these itself
+		sent = append(sent, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT)
+	}
+	return c.spec.Shielded && !c.signaled && slices.Contains(sent, signal)
 }
 
 func (c *container) signal(_ context.Context, s containerlink.Signal) (containerlink.State, error) {
@@ -299,7 +286,7 @@ func (c *container) signal(_ context.Context, s containerlink.Signal) (container
 	if c.main == nil || s.ID == c.lastSignal {
 		return c.state, nil
 	}
-	c.lastSignal = s.ID
+	c.lastSignal, c.signaled = s.ID, true
 	err := c.g.reaper.signalOnly(c.main.child, syscall.Signal(s.Number))
 	if errors.Is(err, syscall.ESRCH) {
 		return c.state, nil

@@ -1,15 +1,18 @@
 package guest
 
 import (
+	"archive/tar"
 	"errors"
 	"io/fs"
 	"net/http"
 	"os"
 	"path"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"connectrpc.com/connect"
+	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/treetar"
@@ -75,12 +78,13 @@ func (g *Guest) packContainerPath(w http.ResponseWriter, r *http.Request) {
 	defer root.Close()
 	isRoot := g.isRoot(root)
 	w.Header().Set("Content-Type", archiveType)
+	w.Header().Set("Trailer", containerlink.TrailerError)
 	_, err = treetar.Pack(r.Context(), w, root, treetar.PackOptions{
 		Limits: treetar.Limits{Entries: maxArchiveEntries}, Owners: true, Only: entry, Rename: strings.TrimPrefix(name, "/"),
-		Exclude: func(name string) bool { return isRoot && virtualDirs[name] },
+		Exclude: func(name string) bool { return isRoot && (virtualDirs[name] || name == containerlink.StateDir) },
 	})
 	if err != nil {
-		panic(http.ErrAbortHandler)
+		w.Header().Set(containerlink.TrailerError, strconv.Quote(fault.Clip(err.Error(), 500)))
 	}
 }
 
@@ -107,15 +111,26 @@ func (g *Guest) unpackForContainer(r *http.Request) error {
 		}
 		o.MapOwner = func(int, int) (int, int) { return int(u.uid), int(u.gid) }
 	}
-	root, err := os.OpenRoot(dir)
+	destination, err := os.OpenRoot(dir)
 	if err != nil {
 		return dirError(dir, err)
 	}
+	_ = destination.Close() // it only had to exist
+	root, err := os.OpenRoot("/")
+	if err != nil {
+		return err
+	}
 	defer root.Close()
-	o.SystemRoot = g.isRoot(root)
+	o.SystemRoot, o.Container = true, &treetar.ContainerRules{Dir: dir[1:], MakeNode: makeNode}
 	err = treetar.Unpack(r.Context(), root, r.Body, o)
 	if errors.Is(err, fault.ArchiveRefused) {
 		return apiErrorf(connect.CodeInvalidArgument, fault.ArchiveRefused, "path '%s': %s", dir, err.Error())
 	}
 	return fileError(dir, err)
+}
+
+// makeNode creates the pipe or the device of an archive's entry.
+func makeNode(name string, h *tar.Header) error {
+	kind := map[byte]uint32{tar.TypeFifo: unix.S_IFIFO, tar.TypeChar: unix.S_IFCHR, tar.TypeBlock: unix.S_IFBLK}[h.Typeflag]
+	return unix.Mknod("/"+name, kind|0o600, int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor)))) //nolint:gosec // the kernel checks the numbers
 }

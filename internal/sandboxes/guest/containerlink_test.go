@@ -83,17 +83,48 @@ func TestCommandsRunOnlyWhileTheContainerDoes(t *testing.T) {
 	wantCode(t, b.startError(shell("true"), ""), connect.CodeFailedPrecondition, "state_conflict")
 }
 
-// A reader that has left blocks the container only for the grace period, and cannot continue as if nothing were missing.
+// A reader that has left keeps its place only for the grace period.
 func TestAbandonedReaderExpires(t *testing.T) {
 	b := newContainerTestbed(t, "head -c 10000000 /dev/zero")
 	b.g.commands.grace = 50 * time.Millisecond
 	linkCall[containerlink.Opened](b, containerlink.PathOpen, containerlink.Open{Reader: "a"})
 	state := linkCall[containerlink.State](b, containerlink.PathStart, containerlink.Start{})
-	for state.Exits == 0 {
+	for state.Exits == 0 || state.Readers > 0 {
 		state = linkCall[containerlink.State](b, containerlink.PathWatch, containerlink.Watch{Version: state.Version})
 	}
 	if _, _, header := b.call(http.MethodPost, containerlink.PathRead, strings.NewReader(`{"reader":"a"}`), nil); header.Get(HeaderCode) != "output_lost" {
 		t.Errorf("the reader's next call got the code %q", header.Get(HeaderCode))
+	}
+}
+
+func (b *testbed) runContainer() containerlink.State {
+	state := linkCall[containerlink.State](b, containerlink.PathStart, containerlink.Start{})
+	for state.Exits == 0 {
+		state = linkCall[containerlink.State](b, containerlink.PathWatch, containerlink.Watch{Version: state.Version})
+	}
+	return state
+}
+
+func TestALogBeyondItsLimitSaysSo(t *testing.T) {
+	b := newContainerTestbed(t, "head -c 3000000 /dev/zero")
+	b.g.logSize = 2 << 20
+	if state := b.runContainer(); !strings.Contains(state.LogError, "2 MiB") {
+		t.Errorf("got %+v", state)
+	}
+}
+
+func TestALastingContainerOutlastsItsGuest(t *testing.T) {
+	b := newTestbed(t)
+	linkCall[containerlink.Record](b, containerlink.PathCreate, containerlink.Spec{Command: []string{"/bin/sh", "-c", "echo kept; exit 3"}, Dir: "/", Lasting: true})
+	before := b.runContainer()
+	linkCall[containerlink.State](b, containerlink.PathRest, containerlink.Rest{Resting: true})
+	if status, _, _ := b.call(http.MethodPost, containerlink.PathStart, strings.NewReader(`{"exits":1}`), nil); status == http.StatusOK {
+		t.Error("a resting container has started")
+	}
+	b.g.container.Store(nil)
+	linkCall[containerlink.Opened](b, containerlink.PathOpen, containerlink.Open{Reader: "a", History: true})
+	if out, state := b.readRun("a", 0); out != "kept\n" || state.ExitCode != 3 || state.Interrupted || state.Version < before.Version {
+		t.Errorf("output %q, state %+v", out, state)
 	}
 }
 

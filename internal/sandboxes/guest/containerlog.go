@@ -1,13 +1,18 @@
 package guest
 
 import (
+	"bufio"
 	"context"
-	"slices"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 )
@@ -17,58 +22,91 @@ const (
 	maxLogReaders = 256
 )
 
-// containerLog is the recent output of a container's main process. The container's lock guards it.
+// containerLog is the output of a container's main process. The container's lock guards it. Each entry in its file
+// has the stream, the time and the length of its data, and then that data.
 type containerLog struct {
-	entries []containerlink.Entry
-	begin   int64 // the position of entries[0]
-	cost    int
+	file    *os.File
+	entries int64
+	size    int64
 	readers map[string]*logReader
 }
+
+const entryHeader = 1 + 8 + 4 // bytes
 
 // logReader is a client that reads the log, and may write input.
 type logReader struct {
 	opened   containerlink.Opened
 	position int64 // it has the entries before this one
+	offset   int64 // of that entry in the file
 	calls    int   // in progress
 	expiry   *time.Timer
 	sequence int64 // of its last write
 	writing  bool  // the process has not taken that write yet
 }
 
-func (l *containerLog) end() int64 { return l.begin + int64(len(l.entries)) }
-
-// makeRoom drops the oldest entries until the log has room, and reports whether its readers allowed that.
-func (l *containerLog) makeRoom() bool {
-	needed := l.end()
-	for _, r := range l.readers {
-		needed = min(needed, r.position)
+// nextEntry reads an entry, or skips its data unless keep is set. It returns the entry's size in the file.
+func nextEntry(from *bufio.Reader, keep bool) (e containerlink.Entry, size int64, err error) {
+	var header [entryHeader]byte
+	if _, err := io.ReadFull(from, header[:]); err != nil {
+		return e, 0, err
 	}
-	for l.cost >= containerlink.LogSize && l.begin < needed {
-		l.cost -= len(l.entries[0].Data) + chunkCost
-		l.entries[0] = containerlink.Entry{}
-		l.entries = l.entries[1:]
-		l.begin++
+	n := int(binary.BigEndian.Uint32(header[9:]))
+	e = containerlink.Entry{Stderr: header[0] != 0, Time: int64(binary.BigEndian.Uint64(header[1:]))} //nolint:gosec // it was an int64
+	if keep && n <= maxContainerRequest {
+		e.Data = make([]byte, n)
+		_, err = io.ReadFull(from, e.Data)
+	} else {
+		_, err = from.Discard(n)
 	}
-	return l.cost < containerlink.LogSize
+	return e, int64(entryHeader + n), err
 }
 
-// appendOutput adds to the log. It waits for room, which blocks the process as a full pipe would. It takes c.mu itself.
+// from returns the part of the file that begins at an offset.
+func (l *containerLog) from(offset int64) *bufio.Reader {
+	return bufio.NewReaderSize(io.NewSectionReader(l.file, offset, l.size-offset), int(min(l.size-offset, 64<<10)))
+}
+
+// reopen continues the log of an earlier guest after its last whole entry.
+func (l *containerLog) reopen(name string) (err error) {
+	if l.file, err = os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+		return err
+	}
+	for all := bufio.NewReaderSize(l.file, 64<<10); ; l.entries++ {
+		_, size, err := nextEntry(all, false)
+		if err != nil {
+			return ignore.Error(ignore.Error(err, io.EOF), io.ErrUnexpectedEOF)
+		}
+		l.size += size
+	}
+}
+
+// appendOutput adds to the log. Once the log has lost output, it takes no more. It takes c.mu itself.
 func (c *container) appendOutput(e *envdpb.ProcessEvent_DataEvent) {
-	entry := containerlink.Entry{Time: time.Now().UnixNano(), Data: e.GetStdout()}
+	data, stream := e.GetStdout(), byte(0)
 	switch {
 	case e.GetStderr() != nil:
-		entry.Stderr = true
-		entry.Data = e.GetStderr()
+		data, stream = e.GetStderr(), 1
 	case e.GetPty() != nil:
-		entry.Data = e.GetPty()
+		data = e.GetPty()
 	}
+	entry := binary.BigEndian.AppendUint64(append(make([]byte, 0, entryHeader+len(data)), stream), uint64(time.Now().UnixNano()))
+	entry = append(binary.BigEndian.AppendUint32(entry, uint32(len(data))), data...) //nolint:gosec // a piece of output is small
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !c.log.makeRoom() && c.main != nil { // After the exit, only what the pipes hold is left, and no reader may delay the status.
-		c.changed.Wait()
+	if c.state.LogError != "" {
+		return
 	}
-	c.log.entries = append(c.log.entries, entry)
-	c.log.cost += len(entry.Data) + chunkCost
+	if c.log.size+int64(len(entry)) > c.g.logSize {
+		c.state.LogError = fmt.Sprintf("its output exceeds the limit of %d MiB", c.g.logSize>>20)
+	} else if _, err := c.log.file.WriteAt(entry, c.log.size); err != nil {
+		c.state.LogError = "its output could not be stored: " + err.Error()
+	}
+	if c.state.LogError != "" {
+		c.publish()
+		return
+	}
+	c.log.entries++
+	c.log.size += int64(len(entry))
 	c.changed.Broadcast()
 }
 
@@ -79,9 +117,9 @@ func (c *container) openReader(_ context.Context, o containerlink.Open) (contain
 	if len(c.log.readers) >= maxLogReaders {
 		return containerlink.Opened{}, apiErrorf(connect.CodeFailedPrecondition, fault.StateConflict, "the container's output already has %d readers", maxLogReaders)
 	}
-	r := &logReader{position: c.log.end()}
-	if o.History {
-		r.position = c.log.begin
+	r := &logReader{}
+	if !o.History {
+		r.position, r.offset = c.log.entries, c.log.size
 	}
 	r.expiry = time.AfterFunc(c.g.commands.grace, func() {
 		c.mu.Lock()
@@ -96,7 +134,7 @@ func (c *container) openReader(_ context.Context, o containerlink.Open) (contain
 	c.log.readers[o.Reader] = r
 	c.state.Readers++
 	c.publish()
-	r.opened = containerlink.Opened{Position: r.position, End: c.log.end(), State: c.state}
+	r.opened = containerlink.Opened{Position: r.position, End: c.log.entries, State: c.state}
 	return r.opened, nil
 }
 
@@ -135,23 +173,33 @@ func (c *container) read(ctx context.Context, in containerlink.Read) (out contai
 	if in.Renew {
 		return out, nil
 	}
-	if in.Position < r.position || in.Position > c.log.end() {
-		return out, apiErrorf(connect.CodeNotFound, fault.OutputLost, "the container's log has no position %d", in.Position)
+	if in.Position > c.log.entries {
+		return out, noPosition(in.Position)
 	}
-	r.position = in.Position
-	c.changed.Broadcast()
-	if err := c.await(ctx, func() bool { return in.Position < c.log.end() || c.state.Exits != in.Exits }); err != nil {
+	if err := c.await(ctx, func() bool { return in.Position < c.log.entries || c.state.Exits != in.Exits }); err != nil {
 		return out, err
 	}
-	if in.Position < c.log.begin { // The reader was closed, or has moved on, during the wait.
-		return out, apiErrorf(connect.CodeNotFound, fault.OutputLost, "the container's log has no position %d", in.Position)
+	if in.Position < r.position {
+		return out, noPosition(in.Position)
 	}
-	rest := c.log.entries[in.Position-c.log.begin:]
-	n := 0
-	for size := 0; n < len(rest) && size < logBatch; n++ {
-		size += len(rest[n].Data) + chunkCost
+	from := c.log.from(r.offset)
+	for at, size := r.position, int64(0); at < c.log.entries && size < logBatch; at++ {
+		e, n, err := nextEntry(from, at >= in.Position)
+		switch {
+		case err != nil:
+			return out, noPosition(at)
+		case at < in.Position:
+			r.position, r.offset = at+1, r.offset+n
+		default:
+			out.Entries, size = append(out.Entries, e), size+n+chunkCost
+		}
 	}
-	return containerlink.Output{Entries: slices.Clone(rest[:n]), More: n < len(rest), State: c.state}, nil
+	out.More, out.State = in.Position+int64(len(out.Entries)) < c.log.entries, c.state
+	return out, nil
+}
+
+func noPosition(position int64) error {
+	return apiErrorf(connect.CodeNotFound, fault.OutputLost, "the container's log has no position %d", position)
 }
 
 // write accepts input once the process has taken the reader's previous input. Input for a run that has ended is dropped.

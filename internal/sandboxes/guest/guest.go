@@ -25,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/buildfs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/commandlink"
+	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 	"github.com/paddock-dev/paddock/internal/templates/buildlink"
 )
@@ -75,6 +76,7 @@ type Guest struct {
 	recorder   *recorder // nil without Deps.Output
 	root       string
 	init       bool
+	logSize    int64 // of a container
 	setClock   func(time.Time) error
 	work       sync.WaitGroup // goroutines that relay output and wait for processes
 	workMu     sync.Mutex     // orders additions to work before its Wait
@@ -87,6 +89,7 @@ type Guest struct {
 	builder      builder
 	commands     commandTable
 	container    atomic.Pointer[container] // nil unless `paddock docker` has created one
+	revival      sync.Mutex                // held while a container's record is read
 }
 
 // New returns a Guest. It starts no goroutines or processes.
@@ -107,6 +110,7 @@ func New(d Deps) (*Guest, error) {
 		generation: newGeneration(),
 		root:       d.Root,
 		init:       d.Init,
+		logSize:    containerlink.LogSize,
 		setClock:   d.SetClock,
 		node:       nodeProcess{Node: d.Node},
 		commands:   commandTable{grace: commandGrace, byID: map[string]*command{}},

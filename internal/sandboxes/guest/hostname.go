@@ -20,11 +20,11 @@ const (
 	fallbackAddress = "127.0.1.1" // for a sandbox without a network
 )
 
-var hostnamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$`)
+var hostnamePattern = regexp.MustCompile(`^\w([\w-]*\w)?(\.\w([\w-]*\w)?)*$`)
 
 func checkHostname(name string) error {
-	if len(name) > maxHostnameLen || !hostnamePattern.MatchString(strings.ToLower(name)) {
-		return badInput("init: '%.80s' is not a hostname of at most %d letters, digits, dots and hyphens", name, maxHostnameLen)
+	if len(name) > maxHostnameLen || !hostnamePattern.MatchString(name) {
+		return badInput("init: '%.80s' is not a hostname of at most %d letters, digits, dots, hyphens and underscores", name, maxHostnameLen)
 	}
 	return nil
 }

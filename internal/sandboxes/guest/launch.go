@@ -34,6 +34,7 @@ type launchSpec struct {
 	e2b          bool // the caller is a client of E2B's API, and expects what envd does
 
 	containerMain bool // it is the main process of the sandbox's container
+	shielded      bool // see containerlink.Spec
 }
 
 // isStart reports whether l is tagged as the sandbox's start command.
@@ -48,7 +49,8 @@ type program struct {
 	cwd        string
 	defaultDir bool // the caller did not choose cwd
 	leaderless bool // it does not lead its session
-	session    int  // set by fork
+	shielded   bool
+	session    int // set by fork
 }
 
 func (g *Guest) prepare(l launchSpec) (program, error) {
@@ -66,7 +68,7 @@ func (g *Guest) prepare(l launchSpec) (program, error) {
 		return program{}, badInput("an argument contains a NUL byte")
 	}
 	p := program{argv: append([]string{name}, l.config.GetArgs()...), cwd: cwd, defaultDir: l.config.GetCwd() == "", searchDirs: []string{""}}
-	p.leaderless = l.e2b && l.pty == nil
+	p.leaderless, p.shielded = l.e2b && l.pty == nil, l.shielded
 	if !strings.Contains(name, "/") {
 		p.searchDirs = filepath.SplitList(env["PATH"])
 	}
@@ -257,6 +259,9 @@ func (p *program) fork(u account, files []uintptr, terminal bool) (family, error
 	attr := syscall.ProcAttr{Dir: p.cwd, Env: p.env, Files: files, Sys: &syscall.SysProcAttr{Setsid: true, Setctty: terminal, Ctty: 0}}
 	if !u.isGuest() || guestUID == 0 && len(u.groups) > 1 {
 		attr.Sys.Credential = &syscall.Credential{Uid: u.uid, Gid: u.gid, Groups: u.groups}
+	}
+	if p.shielded {
+		attr.Sys.Pdeathsig = syscall.SIGURG // the mark for our gVisor, which is harmless elsewhere
 	}
 	pid, err := p.forkExec(attr)
 	if err != nil {

@@ -1515,8 +1515,11 @@ type Privileges struct {
 	SetCapabilities bool     `protobuf:"varint,2,opt,name=set_capabilities,json=setCapabilities,proto3" json:"set_capabilities,omitempty"`
 	NoNewPrivs      bool     `protobuf:"varint,3,opt,name=no_new_privs,json=noNewPrivs,proto3" json:"no_new_privs,omitempty"`
 	ReadOnlyRoot    bool     `protobuf:"varint,4,opt,name=read_only_root,json=readOnlyRoot,proto3" json:"read_only_root,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Docker's options for each path that gets a tmpfs.
+	Tmpfs         map[string]string `protobuf:"bytes,5,rep,name=tmpfs,proto3" json:"tmpfs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	MaxProcesses  int64             `protobuf:"varint,6,opt,name=max_processes,json=maxProcesses,proto3" json:"max_processes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Privileges) Reset() {
@@ -1575,6 +1578,20 @@ func (x *Privileges) GetReadOnlyRoot() bool {
 		return x.ReadOnlyRoot
 	}
 	return false
+}
+
+func (x *Privileges) GetTmpfs() map[string]string {
+	if x != nil {
+		return x.Tmpfs
+	}
+	return nil
+}
+
+func (x *Privileges) GetMaxProcesses() int64 {
+	if x != nil {
+		return x.MaxProcesses
+	}
+	return 0
 }
 
 type HostMount struct {
@@ -9858,14 +9875,20 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x13DeleteVolumeRequest\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\"H\n" +
 	"\x14DeleteVolumeResponse\x120\n" +
-	"\x05truth\x18\x01 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xa3\x01\n" +
+	"\x05truth\x18\x01 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xc0\x02\n" +
 	"\n" +
 	"Privileges\x12\"\n" +
 	"\fcapabilities\x18\x01 \x03(\tR\fcapabilities\x12)\n" +
 	"\x10set_capabilities\x18\x02 \x01(\bR\x0fsetCapabilities\x12 \n" +
 	"\fno_new_privs\x18\x03 \x01(\bR\n" +
 	"noNewPrivs\x12$\n" +
-	"\x0eread_only_root\x18\x04 \x01(\bR\freadOnlyRoot\"X\n" +
+	"\x0eread_only_root\x18\x04 \x01(\bR\freadOnlyRoot\x12<\n" +
+	"\x05tmpfs\x18\x05 \x03(\v2&.paddock.host.v1.Privileges.TmpfsEntryR\x05tmpfs\x12#\n" +
+	"\rmax_processes\x18\x06 \x01(\x03R\fmaxProcesses\x1a8\n" +
+	"\n" +
+	"TmpfsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"X\n" +
 	"\tHostMount\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
@@ -10630,7 +10653,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 147)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 148)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
@@ -10773,15 +10796,16 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	(*ForwardOpened)(nil),           // 138: paddock.host.v1.ForwardOpened
 	nil,                             // 139: paddock.host.v1.CreateSandboxRequest.EnvsEntry
 	nil,                             // 140: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 141: paddock.host.v1.EgressSecrets.ValuesEntry
-	nil,                             // 142: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 143: paddock.host.v1.VolumeList.VersionsEntry
-	nil,                             // 144: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 145: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 146: paddock.host.v1.StateExport.VolumeNamingKeysEntry
-	nil,                             // 147: paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	nil,                             // 148: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 149: google.protobuf.Timestamp
+	nil,                             // 141: paddock.host.v1.Privileges.TmpfsEntry
+	nil,                             // 142: paddock.host.v1.EgressSecrets.ValuesEntry
+	nil,                             // 143: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 144: paddock.host.v1.VolumeList.VersionsEntry
+	nil,                             // 145: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 146: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 147: paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	nil,                             // 148: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	nil,                             // 149: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 150: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
@@ -10798,197 +10822,198 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	14,  // 11: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
 	11,  // 12: paddock.host.v1.CreateSandboxRequest.downloads:type_name -> paddock.host.v1.Downloads
 	39,  // 13: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
-	23,  // 14: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
-	22,  // 15: paddock.host.v1.Egress.override:type_name -> paddock.host.v1.EgressOverride
-	141, // 16: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
-	27,  // 17: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	149, // 18: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	149, // 19: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
-	30,  // 20: paddock.host.v1.GetIncidentsResponse.incidents:type_name -> paddock.host.v1.Incidents
-	149, // 21: paddock.host.v1.GetIncidentsResponse.now:type_name -> google.protobuf.Timestamp
-	31,  // 22: paddock.host.v1.Incidents.list:type_name -> paddock.host.v1.Incident
-	149, // 23: paddock.host.v1.Incident.first_at:type_name -> google.protobuf.Timestamp
-	149, // 24: paddock.host.v1.Incident.last_at:type_name -> google.protobuf.Timestamp
-	34,  // 25: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
-	36,  // 26: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
-	37,  // 27: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
-	35,  // 28: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
-	55,  // 29: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	39,  // 30: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	3,   // 31: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
-	3,   // 32: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
-	40,  // 33: paddock.host.v1.HostTruth.sleepers:type_name -> paddock.host.v1.Sleepers
-	39,  // 34: paddock.host.v1.GetUsageResponse.truth:type_name -> paddock.host.v1.HostTruth
-	39,  // 35: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	30,  // 36: paddock.host.v1.DeleteSandboxResponse.incidents:type_name -> paddock.host.v1.Incidents
-	55,  // 37: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	48,  // 38: paddock.host.v1.ListSandboxesRequest.filter:type_name -> paddock.host.v1.SandboxFilter
-	55,  // 39: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
-	52,  // 40: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	142, // 41: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	143, // 42: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
-	144, // 43: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
-	0,   // 44: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
-	3,   // 45: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	149, // 46: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	145, // 47: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
-	56,  // 48: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	149, // 49: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
-	149, // 50: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
-	59,  // 51: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	149, // 52: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
-	55,  // 53: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	39,  // 54: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	24,  // 55: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	55,  // 56: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	39,  // 57: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	21,  // 58: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	24,  // 59: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	55,  // 60: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	55,  // 61: paddock.host.v1.ResizeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	39,  // 62: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	72,  // 63: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
-	39,  // 64: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	149, // 65: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	3,   // 66: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
-	39,  // 67: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	72,  // 68: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
-	55,  // 69: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	39,  // 70: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	82,  // 71: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
-	83,  // 72: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
-	84,  // 73: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
-	86,  // 74: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
-	87,  // 75: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
-	80,  // 76: paddock.host.v1.StateFrame.pack:type_name -> paddock.host.v1.StatePack
-	80,  // 77: paddock.host.v1.StateFrame.ask:type_name -> paddock.host.v1.StatePack
-	80,  // 78: paddock.host.v1.StateFrame.answer:type_name -> paddock.host.v1.StatePack
-	81,  // 79: paddock.host.v1.StatePack.failure:type_name -> paddock.host.v1.StoreFailure
-	1,   // 80: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
-	146, // 81: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
-	147, // 82: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	1,   // 83: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
-	149, // 84: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
-	85,  // 85: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
-	149, // 86: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
-	39,  // 87: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
-	81,  // 88: paddock.host.v1.StateDone.failure:type_name -> paddock.host.v1.StoreFailure
-	92,  // 89: paddock.host.v1.ListRuntimesResponse.runtimes:type_name -> paddock.host.v1.Runtime
-	39,  // 90: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
-	16,  // 91: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
-	107, // 92: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	104, // 93: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
-	148, // 94: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	106, // 95: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	109, // 96: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	110, // 97: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	105, // 98: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
-	113, // 99: paddock.host.v1.ListCommandsResponse.commands:type_name -> paddock.host.v1.CommandInfo
-	110, // 100: paddock.host.v1.CommandInfo.exit:type_name -> paddock.host.v1.ExecExited
-	106, // 101: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	123, // 102: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	149, // 103: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	123, // 104: paddock.host.v1.StatFileResponse.entry:type_name -> paddock.host.v1.DirectoryEntry
-	133, // 105: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	136, // 106: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	138, // 107: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	4,   // 108: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	6,   // 109: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	8,   // 110: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	10,  // 111: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	43,  // 112: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	41,  // 113: paddock.host.v1.HostService.GetUsage:input_type -> paddock.host.v1.GetUsageRequest
-	45,  // 114: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	47,  // 115: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	49,  // 116: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
-	57,  // 117: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	60,  // 118: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	64,  // 119: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	66,  // 120: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	68,  // 121: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
-	25,  // 122: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	28,  // 123: paddock.host.v1.HostService.GetIncidents:input_type -> paddock.host.v1.GetIncidentsRequest
-	70,  // 124: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	73,  // 125: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	75,  // 126: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	53,  // 127: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	17,  // 128: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	77,  // 129: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	79,  // 130: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
-	95,  // 131: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
-	88,  // 132: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
-	90,  // 133: paddock.host.v1.HostService.ListRuntimes:input_type -> paddock.host.v1.ListRuntimesRequest
-	93,  // 134: paddock.host.v1.HostService.RetireRuntime:input_type -> paddock.host.v1.RetireRuntimeRequest
-	97,  // 135: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
-	99,  // 136: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	101, // 137: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	103, // 138: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	103, // 139: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
-	111, // 140: paddock.host.v1.HostService.ListCommands:input_type -> paddock.host.v1.ListCommandsRequest
-	114, // 141: paddock.host.v1.HostService.WatchCommand:input_type -> paddock.host.v1.WatchCommandRequest
-	115, // 142: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	117, // 143: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	12,  // 144: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	119, // 145: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	132, // 146: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	121, // 147: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	124, // 148: paddock.host.v1.HostService.StatFile:input_type -> paddock.host.v1.StatFileRequest
-	126, // 149: paddock.host.v1.HostService.RemoveFile:input_type -> paddock.host.v1.RemoveFileRequest
-	128, // 150: paddock.host.v1.HostService.MakeDirectory:input_type -> paddock.host.v1.MakeDirectoryRequest
-	130, // 151: paddock.host.v1.HostService.GetPaths:input_type -> paddock.host.v1.GetPathsRequest
-	135, // 152: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	61,  // 153: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
-	5,   // 154: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	7,   // 155: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	9,   // 156: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	38,  // 157: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	44,  // 158: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	42,  // 159: paddock.host.v1.HostService.GetUsage:output_type -> paddock.host.v1.GetUsageResponse
-	46,  // 160: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	51,  // 161: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	50,  // 162: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
-	58,  // 163: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	63,  // 164: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	65,  // 165: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	67,  // 166: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	69,  // 167: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
-	26,  // 168: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	29,  // 169: paddock.host.v1.HostService.GetIncidents:output_type -> paddock.host.v1.GetIncidentsResponse
-	71,  // 170: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	74,  // 171: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	76,  // 172: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	54,  // 173: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	18,  // 174: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	78,  // 175: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	79,  // 176: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
-	96,  // 177: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
-	89,  // 178: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
-	91,  // 179: paddock.host.v1.HostService.ListRuntimes:output_type -> paddock.host.v1.ListRuntimesResponse
-	94,  // 180: paddock.host.v1.HostService.RetireRuntime:output_type -> paddock.host.v1.RetireRuntimeResponse
-	98,  // 181: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
-	100, // 182: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	102, // 183: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	108, // 184: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	108, // 185: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
-	112, // 186: paddock.host.v1.HostService.ListCommands:output_type -> paddock.host.v1.ListCommandsResponse
-	108, // 187: paddock.host.v1.HostService.WatchCommand:output_type -> paddock.host.v1.ExecResponse
-	116, // 188: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	118, // 189: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	13,  // 190: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	120, // 191: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	134, // 192: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	122, // 193: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	125, // 194: paddock.host.v1.HostService.StatFile:output_type -> paddock.host.v1.StatFileResponse
-	127, // 195: paddock.host.v1.HostService.RemoveFile:output_type -> paddock.host.v1.RemoveFileResponse
-	129, // 196: paddock.host.v1.HostService.MakeDirectory:output_type -> paddock.host.v1.MakeDirectoryResponse
-	131, // 197: paddock.host.v1.HostService.GetPaths:output_type -> paddock.host.v1.GetPathsResponse
-	137, // 198: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	62,  // 199: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
-	154, // [154:200] is the sub-list for method output_type
-	108, // [108:154] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	141, // 14: paddock.host.v1.Privileges.tmpfs:type_name -> paddock.host.v1.Privileges.TmpfsEntry
+	23,  // 15: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
+	22,  // 16: paddock.host.v1.Egress.override:type_name -> paddock.host.v1.EgressOverride
+	142, // 17: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	27,  // 18: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
+	150, // 19: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	150, // 20: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	30,  // 21: paddock.host.v1.GetIncidentsResponse.incidents:type_name -> paddock.host.v1.Incidents
+	150, // 22: paddock.host.v1.GetIncidentsResponse.now:type_name -> google.protobuf.Timestamp
+	31,  // 23: paddock.host.v1.Incidents.list:type_name -> paddock.host.v1.Incident
+	150, // 24: paddock.host.v1.Incident.first_at:type_name -> google.protobuf.Timestamp
+	150, // 25: paddock.host.v1.Incident.last_at:type_name -> google.protobuf.Timestamp
+	34,  // 26: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
+	36,  // 27: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
+	37,  // 28: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
+	35,  // 29: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
+	55,  // 30: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	39,  // 31: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	3,   // 32: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
+	3,   // 33: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
+	40,  // 34: paddock.host.v1.HostTruth.sleepers:type_name -> paddock.host.v1.Sleepers
+	39,  // 35: paddock.host.v1.GetUsageResponse.truth:type_name -> paddock.host.v1.HostTruth
+	39,  // 36: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	30,  // 37: paddock.host.v1.DeleteSandboxResponse.incidents:type_name -> paddock.host.v1.Incidents
+	55,  // 38: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	48,  // 39: paddock.host.v1.ListSandboxesRequest.filter:type_name -> paddock.host.v1.SandboxFilter
+	55,  // 40: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
+	52,  // 41: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
+	143, // 42: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	144, // 43: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
+	145, // 44: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	0,   // 45: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
+	3,   // 46: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
+	150, // 47: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	146, // 48: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	56,  // 49: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
+	150, // 50: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	150, // 51: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	59,  // 52: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
+	150, // 53: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	55,  // 54: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	39,  // 55: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	24,  // 56: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	55,  // 57: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	39,  // 58: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	21,  // 59: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	24,  // 60: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	55,  // 61: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	55,  // 62: paddock.host.v1.ResizeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	39,  // 63: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	72,  // 64: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
+	39,  // 65: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	150, // 66: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	3,   // 67: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
+	39,  // 68: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	72,  // 69: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
+	55,  // 70: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	39,  // 71: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	82,  // 72: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
+	83,  // 73: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
+	84,  // 74: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
+	86,  // 75: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
+	87,  // 76: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
+	80,  // 77: paddock.host.v1.StateFrame.pack:type_name -> paddock.host.v1.StatePack
+	80,  // 78: paddock.host.v1.StateFrame.ask:type_name -> paddock.host.v1.StatePack
+	80,  // 79: paddock.host.v1.StateFrame.answer:type_name -> paddock.host.v1.StatePack
+	81,  // 80: paddock.host.v1.StatePack.failure:type_name -> paddock.host.v1.StoreFailure
+	1,   // 81: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
+	147, // 82: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	148, // 83: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	1,   // 84: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
+	150, // 85: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	85,  // 86: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
+	150, // 87: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	39,  // 88: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
+	81,  // 89: paddock.host.v1.StateDone.failure:type_name -> paddock.host.v1.StoreFailure
+	92,  // 90: paddock.host.v1.ListRuntimesResponse.runtimes:type_name -> paddock.host.v1.Runtime
+	39,  // 91: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
+	16,  // 92: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
+	107, // 93: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	104, // 94: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
+	149, // 95: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	106, // 96: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	109, // 97: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	110, // 98: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	105, // 99: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
+	113, // 100: paddock.host.v1.ListCommandsResponse.commands:type_name -> paddock.host.v1.CommandInfo
+	110, // 101: paddock.host.v1.CommandInfo.exit:type_name -> paddock.host.v1.ExecExited
+	106, // 102: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	123, // 103: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	150, // 104: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	123, // 105: paddock.host.v1.StatFileResponse.entry:type_name -> paddock.host.v1.DirectoryEntry
+	133, // 106: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	136, // 107: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	138, // 108: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	4,   // 109: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	6,   // 110: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	8,   // 111: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	10,  // 112: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	43,  // 113: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	41,  // 114: paddock.host.v1.HostService.GetUsage:input_type -> paddock.host.v1.GetUsageRequest
+	45,  // 115: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	47,  // 116: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	49,  // 117: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
+	57,  // 118: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	60,  // 119: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	64,  // 120: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	66,  // 121: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	68,  // 122: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
+	25,  // 123: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	28,  // 124: paddock.host.v1.HostService.GetIncidents:input_type -> paddock.host.v1.GetIncidentsRequest
+	70,  // 125: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	73,  // 126: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	75,  // 127: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	53,  // 128: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	17,  // 129: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	77,  // 130: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	79,  // 131: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	95,  // 132: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	88,  // 133: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
+	90,  // 134: paddock.host.v1.HostService.ListRuntimes:input_type -> paddock.host.v1.ListRuntimesRequest
+	93,  // 135: paddock.host.v1.HostService.RetireRuntime:input_type -> paddock.host.v1.RetireRuntimeRequest
+	97,  // 136: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
+	99,  // 137: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	101, // 138: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	103, // 139: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	103, // 140: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
+	111, // 141: paddock.host.v1.HostService.ListCommands:input_type -> paddock.host.v1.ListCommandsRequest
+	114, // 142: paddock.host.v1.HostService.WatchCommand:input_type -> paddock.host.v1.WatchCommandRequest
+	115, // 143: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	117, // 144: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	12,  // 145: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	119, // 146: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	132, // 147: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	121, // 148: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	124, // 149: paddock.host.v1.HostService.StatFile:input_type -> paddock.host.v1.StatFileRequest
+	126, // 150: paddock.host.v1.HostService.RemoveFile:input_type -> paddock.host.v1.RemoveFileRequest
+	128, // 151: paddock.host.v1.HostService.MakeDirectory:input_type -> paddock.host.v1.MakeDirectoryRequest
+	130, // 152: paddock.host.v1.HostService.GetPaths:input_type -> paddock.host.v1.GetPathsRequest
+	135, // 153: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	61,  // 154: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
+	5,   // 155: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 156: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 157: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	38,  // 158: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	44,  // 159: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	42,  // 160: paddock.host.v1.HostService.GetUsage:output_type -> paddock.host.v1.GetUsageResponse
+	46,  // 161: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	51,  // 162: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	50,  // 163: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
+	58,  // 164: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	63,  // 165: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	65,  // 166: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	67,  // 167: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	69,  // 168: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
+	26,  // 169: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	29,  // 170: paddock.host.v1.HostService.GetIncidents:output_type -> paddock.host.v1.GetIncidentsResponse
+	71,  // 171: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	74,  // 172: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	76,  // 173: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	54,  // 174: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	18,  // 175: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	78,  // 176: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	79,  // 177: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	96,  // 178: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	89,  // 179: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
+	91,  // 180: paddock.host.v1.HostService.ListRuntimes:output_type -> paddock.host.v1.ListRuntimesResponse
+	94,  // 181: paddock.host.v1.HostService.RetireRuntime:output_type -> paddock.host.v1.RetireRuntimeResponse
+	98,  // 182: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
+	100, // 183: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	102, // 184: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	108, // 185: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	108, // 186: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
+	112, // 187: paddock.host.v1.HostService.ListCommands:output_type -> paddock.host.v1.ListCommandsResponse
+	108, // 188: paddock.host.v1.HostService.WatchCommand:output_type -> paddock.host.v1.ExecResponse
+	116, // 189: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	118, // 190: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	13,  // 191: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	120, // 192: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	134, // 193: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	122, // 194: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	125, // 195: paddock.host.v1.HostService.StatFile:output_type -> paddock.host.v1.StatFileResponse
+	127, // 196: paddock.host.v1.HostService.RemoveFile:output_type -> paddock.host.v1.RemoveFileResponse
+	129, // 197: paddock.host.v1.HostService.MakeDirectory:output_type -> paddock.host.v1.MakeDirectoryResponse
+	131, // 198: paddock.host.v1.HostService.GetPaths:output_type -> paddock.host.v1.GetPathsResponse
+	137, // 199: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	62,  // 200: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
+	155, // [155:201] is the sub-list for method output_type
+	109, // [109:155] is the sub-list for method input_type
+	109, // [109:109] is the sub-list for extension type_name
+	109, // [109:109] is the sub-list for extension extendee
+	0,   // [0:109] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -11052,7 +11077,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   147,
+			NumMessages:   148,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -93,7 +93,7 @@ func SharedByAlias(ctx context.Context, tx *store.Tx, alias string) (template.De
 // alias, else the template of any tenant with that id, or fault.TemplateNotFound. A name of the
 // form NAME:TAG is a tag of the tenant.
 func Resolve(ctx context.Context, tx *store.Tx, tenant, name string) (template.Definition, error) {
-	if base, tag, ok := strings.Cut(name, ":"); ok {
+	if base, tag, ok := strings.CutLast(name, ":"); ok {
 		return definitionByTag(ctx, tx, Tag{Tenant: tenant, Name: base, Tag: tag})
 	}
 	if strings.HasPrefix(name, template.IDPrefix) { // no alias has this prefix

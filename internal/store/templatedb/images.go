@@ -46,6 +46,14 @@ func IsImageTemplate(ctx context.Context, tx *store.Tx, id template.ID) (bool, e
 	return tx.Row(ctx, `SELECT 1 FROM image_template WHERE template_id = ?`, []any{string(id)}, new(int))
 }
 
+// ImageTemplates returns which of some templates have that record.
+func ImageTemplates(ctx context.Context, tx *store.Tx, ids []template.ID) ([]template.ID, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	return store.Collect(ctx, tx, store.ScanValue[template.ID], `SELECT template_id FROM image_template WHERE `+in("template_id", len(ids)), store.Strings(ids)...)
+}
+
 // imagesByKey joins the records that a condition on their key selects with their templates and artifacts.
 func imagesByKey(tx *store.Tx) string {
 	return `image_template i` + tx.ByIndex("image_template_key") + tx.OrderedJoin() + `definition d ON d.id = i.template_id` +

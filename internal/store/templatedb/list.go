@@ -95,6 +95,11 @@ func Backends(ctx context.Context, tx *store.Tx, ids []template.ArtifactID) (map
 	return byArtifact(ctx, tx, `SELECT id, backend FROM artifact`, "id", ids)
 }
 
+// Sizes returns the size of each artifact in bytes, as a decimal number.
+func Sizes(ctx context.Context, tx *store.Tx, ids []template.ArtifactID) (map[template.ArtifactID]string, error) {
+	return byArtifact(ctx, tx, `SELECT id, size_bytes FROM artifact`, "id", ids)
+}
+
 // byArtifact runs a query of an artifact ID and a text, for the rows whose idColumn is among ids.
 func byArtifact(ctx context.Context, tx *store.Tx, query, idColumn string, ids []template.ArtifactID) (map[template.ArtifactID]string, error) {
 	found := map[template.ArtifactID]string{}

@@ -78,6 +78,24 @@ func TagsOf(ctx context.Context, tx *store.Tx, id template.ID) ([]Tag, error) {
 	return store.Collect(ctx, tx, scanTag, selectTags+`WHERE t.template_id = ?`, string(id))
 }
 
+// TagsByTemplate returns the NAME:TAG references that a tenant has given to each of some templates.
+func TagsByTemplate(ctx context.Context, tx *store.Tx, tenant string, ids []template.ID) (map[template.ID][]string, error) {
+	found := map[template.ID][]string{}
+	if len(ids) == 0 {
+		return found, nil
+	}
+	tags, err := store.Collect(ctx, tx, scanTag, selectTags+`WHERE `+in("t.template_id", len(ids)), store.Strings(ids)...)
+	for _, t := range tags {
+		if t.Tenant == tenant {
+			found[t.TemplateID] = append(found[t.TemplateID], t.Name+":"+t.Tag)
+		}
+	}
+	for _, list := range found {
+		slices.Sort(list)
+	}
+	return found, err
+}
+
 // ListTags returns the tags of a name that are in effect, in alphabetical order.
 func ListTags(ctx context.Context, tx *store.Tx, tenant, name string) ([]Tag, error) {
 	tags, err := store.Collect(ctx, tx, scanTag, selectTags+published+`WHERE t.tenant = ? AND t.name = ? ORDER BY t.tag, t.created_us DESC`, []byte(tenant), []byte(name))

@@ -75,14 +75,20 @@ func configure(s *State, parsed any, keyword string) (Op, error) {
 			}
 		}
 	case *instructions.LabelCommand:
+		if config.Labels == nil {
+			config.Labels = map[string]string{}
+		}
 		for _, label := range c.Labels {
-			if label.Key == "devcontainer.metadata" { // a template keeps no other
+			if config.Labels[label.Key] = label.Value; label.Key == "devcontainer.metadata" { // every template keeps this one
 				config.Devcontainer = label.Value
 			}
 		}
 	case *instructions.MaintainerCommand:
 	case *instructions.OnbuildCommand: // it is a step of the stages that start from this one
-	case *instructions.VolumeCommand, *instructions.StopSignalCommand:
+	case *instructions.StopSignalCommand:
+		config.StopSignal = c.Signal
+		return Op{Warnings: []string{keyword + " has no effect on a template, except under paddock docker"}}, nil
+	case *instructions.VolumeCommand:
 		return Op{Warnings: []string{keyword + " has no effect on a template"}}, nil
 	default:
 		return Op{}, unsupported("%s is not supported", keyword)

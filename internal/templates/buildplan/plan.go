@@ -3,6 +3,7 @@
 package buildplan
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -77,8 +78,10 @@ type Config struct {
 	WorkingDir, User            string
 	ExposedPorts                []string // such as "80/tcp"
 	Healthcheck                 *Healthcheck
-	OnBuild                     []string // the triggers of an image; see [Plan.Triggers]
-	Devcontainer                string   // the label devcontainer.metadata
+	OnBuild                     []string          // the triggers of an image; see [Plan.Triggers]
+	Devcontainer                string            // the label devcontainer.metadata
+	Labels                      map[string]string // only a build with AsImage keeps them
+	StopSignal                  string            // likewise
 
 	// args holds the ARG values as NAME=VALUE. They hide Env, and a stage that starts from
 	// this configuration inherits them.
@@ -105,7 +108,7 @@ type State struct {
 // NewState starts a stage from the configuration of its base, which it does not modify.
 func (p *Plan) NewState(base Config) *State {
 	base.Env, base.args, base.ExposedPorts = slices.Clone(base.Env), slices.Clone(base.args), slices.Clone(base.ExposedPorts)
-	base.OnBuild = nil
+	base.OnBuild, base.Labels = nil, maps.Clone(base.Labels)
 	return &State{Config: base}
 }
 

@@ -17,6 +17,7 @@ const maxListed = 8
 // runConfig normalizes the fields that take effect in a sandbox.
 func runConfig(c source.Config) template.ImageConfig {
 	run := template.ImageConfig{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, User: c.User, Devcontainer: c.Devcontainer, HealthCheck: c.HealthCheck}
+	run.StopSignal, run.Labels = c.StopSignal, c.Labels
 	if slices.Equal(c.Entrypoint, []string{""}) { // resets the entrypoint of a base image
 		run.Entrypoint = nil
 	}
@@ -34,7 +35,7 @@ var inertFields = []string{
 
 // unappliedFields explains the known fields that sandboxes do not apply.
 var unappliedFields = map[string]string{
-	"Healthcheck":     "HEALTHCHECK is not run, except by evaluations; to wait until a sandbox is ready, give the template a probe (--probe)",
+	"Healthcheck":     "HEALTHCHECK is not run, except by evaluations and paddock docker; to wait until a sandbox is ready, give the template a probe (--probe)",
 	"StopSignal":      "STOPSIGNAL is not sent; deleting a sandbox kills its processes at once",
 	"StopTimeout":     "deleting a sandbox kills its processes at once",
 	"OnBuild":         "ONBUILD triggers are not run",

@@ -96,6 +96,8 @@ type ImageConfig struct {
 	Devcontainer string            `json:"devcontainer,omitempty"` // the label devcontainer.metadata
 	Users        map[string]uint32 `json:"users,omitempty"`        // uids by name, if a build made the image
 	HealthCheck  string            `json:"health_check,omitempty"` // Docker's Healthcheck object in JSON, if the image has a check
+	StopSignal   string            `json:"stop_signal,omitempty"`  // the image's STOPSIGNAL
+	Labels       map[string]string `json:"labels,omitempty"`       // the image's labels
 }
 
 // Placement records that a host has a copy of an artifact.

@@ -32,8 +32,10 @@ const (
 
 var (
 	aliasPattern = lazyregexp.New(`^[a-z0-9][a-z0-9-]{0,63}$`)
-	tagPattern   = lazyregexp.New(`^[a-z0-9_.-]{1,63}$`)
-	idPattern    = lazyregexp.New(`^[a-z]{2,8}-[a-z0-9-]{1,64}$`)
+	tagPattern   = lazyregexp.New(`^[\w.-]{1,128}$`)
+	// namePattern matches an alias, and the name of an image, which may begin with a registry.
+	namePattern = lazyregexp.New(`^([a-zA-Z0-9][a-zA-Z0-9.-]*(:\d+)?/)?[a-z0-9][a-z0-9_./-]*$`)
+	idPattern   = lazyregexp.New(`^[a-z]{2,8}-[a-z0-9-]{1,64}$`)
 )
 
 // CheckAlias validates an alias. It rejects prefixes that would make the alias look like an ID.
@@ -48,10 +50,13 @@ func CheckAlias(alias string) error {
 func CheckTags(name string, tags []string) error {
 	for _, tag := range tags {
 		if !tagPattern.MatchString(tag) {
-			return fault.New(fault.InvalidInput, "tag %.128q: must be 1 to 63 characters of a-z, 0-9, -, _ and .", tag)
+			return fault.New(fault.InvalidInput, "tag %.128q: must be 1 to 128 letters, digits, hyphens, underscores and dots", tag)
 		}
 	}
-	return CheckAlias(name)
+	if len(name) > 255 || !namePattern.MatchString(name) || strings.HasPrefix(name, IDPrefix) || strings.HasPrefix(name, "snap-") {
+		return fault.New(fault.AliasInvalid, "name %.128q", name)
+	}
+	return nil
 }
 
 // CheckID validates the form of an ID. Call it on every ID from a request, because IDs become parts of

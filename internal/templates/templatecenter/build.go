@@ -227,7 +227,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 		return err
 	}
 	defer func() { err = errors.Join(err, done()) }()
-	local, remove, err := c.fromSnapshot(ctx, req.SourceImageRef)
+	local, remove, err := c.fromSnapshot(ctx, req.SourceImageRef, req.Commit)
 	defer func() { err = errors.Join(err, remove()) }()
 	if err != nil {
 		return err
@@ -273,6 +273,9 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 	}
 	rep.identify(im.Digest, spec)
 	settings := roleapi.JobReport{SpecFingerprint: spec, Warnings: append(built.warnings, im.Warnings(req.ExposedPorts)...), Probe: built.probe}
+	if req.Commit != nil || req.Build != nil && req.Build.AsImage { // Its clients apply the image's configuration.
+		settings.Warnings = built.warnings
+	}
 	for _, w := range settings.Warnings {
 		rep.logf("warning: %s", w)
 	}

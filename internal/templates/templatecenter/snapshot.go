@@ -1,6 +1,7 @@
 package templatecenter
 
 import (
+	"archive/tar"
 	"bytes"
 	"context"
 	"crypto/sha256"
@@ -9,6 +10,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -26,9 +28,9 @@ import (
 )
 
 // fromSnapshot writes the snapshot that ref names to the work directory as a single-layer image, with the
-// configuration of the sandbox's original image. done removes it. If ref is not a snapshot reference, local
+// configuration of commit or else of the sandbox's original image. done removes it. If ref is not a snapshot reference, local
 // is empty.
-func (c *Center) fromSnapshot(ctx context.Context, ref string) (local string, done func() error, err error) {
+func (c *Center) fromSnapshot(ctx context.Context, ref string, commit *client.CommitImage) (local string, done func() error, err error) {
 	done = func() error { return nil }
 	rest, ok := strings.CutPrefix(ref, client.SnapshotRefPrefix)
 	if !ok {
@@ -40,14 +42,14 @@ func (c *Center) fromSnapshot(ctx context.Context, ref string) (local string, do
 		return "", done, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	}
 	done = func() error { return os.RemoveAll(dir) }
-	if err := c.snapshotImage(ctx, sandbox.SnapshotID(given), dir); err != nil {
+	if err := c.snapshotImage(ctx, sandbox.SnapshotID(given), dir, commit); err != nil {
 		return "", done, err
 	}
 	return "oci:" + dir, done, nil
 }
 
 // snapshotImage writes an OCI layout.
-func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir string) error {
+func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir string, commit *client.CommitImage) error {
 	var a template.Artifact
 	err := c.db.View(ctx, func(tx *store.Tx) error {
 		n, err := sandboxdb.GetSnapshot(ctx, tx, id)
@@ -76,10 +78,26 @@ func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir s
 	if err != nil {
 		return err
 	}
-	return l.writeLayout(dir, v1.ConfigFile{
-		Architecture: runtime.GOARCH, OS: "linux", RootFS: v1.RootFS{Type: "layers", DiffIDs: []v1.Hash{layer.Digest}},
-		Config: v1.Config{Entrypoint: a.Entrypoint, Cmd: a.Cmd, Env: a.Env, WorkingDir: a.WorkingDir, User: a.User},
-	}, []v1.Descriptor{layer})
+	if commit == nil {
+		return l.writeLayout(dir, v1.Config{Entrypoint: a.Entrypoint, Cmd: a.Cmd, Env: a.Env, WorkingDir: a.WorkingDir, User: a.User}, []v1.Descriptor{layer})
+	}
+	removals, err := l.add(whiteouts(commit.Exclude), types.OCIUncompressedLayer)
+	if err != nil {
+		return err
+	}
+	return l.writeLayout(dir, json.RawMessage(commit.Config), []v1.Descriptor{layer, removals})
+}
+
+// whiteouts returns a layer that removes some paths.
+func whiteouts(paths []string) io.Reader {
+	var layer bytes.Buffer
+	w := tar.NewWriter(&layer)
+	for _, name := range paths {
+		dir, base := path.Split(path.Clean("/" + name))
+		_ = w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: dir[1:] + ".wh." + base}) // It fails only for a name that no file has.
+	}
+	_ = w.Close() // a buffer never fails
+	return &layer
 }
 
 // newBlobs creates the directory for the blobs of an OCI layout in dir.
@@ -91,8 +109,15 @@ func newBlobs(dir string) (blobs, error) {
 	return blobs(b), nil
 }
 
-// writeLayout completes the OCI layout in dir, whose layers are in b.
-func (b blobs) writeLayout(dir string, file v1.ConfigFile, layers []v1.Descriptor) error {
+// writeLayout completes the OCI layout in dir, whose uncompressed layers are in b. settings is the object "config".
+func (b blobs) writeLayout(dir string, settings any, layers []v1.Descriptor) error {
+	file := struct {
+		v1.ConfigFile
+		Config any `json:"config"`
+	}{v1.ConfigFile{Architecture: runtime.GOARCH, OS: "linux", RootFS: v1.RootFS{Type: "layers"}}, settings}
+	for _, layer := range layers {
+		file.RootFS.DiffIDs = append(file.RootFS.DiffIDs, layer.Digest)
+	}
 	config, err := b.addJSON(file, types.OCIConfigJSON)
 	if err != nil {
 		return err

@@ -3,9 +3,9 @@ package templatecenter
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"time"
 
@@ -76,8 +76,16 @@ func (c *Center) trySteps(ctx context.Context, j claim, req client.FromImageRequ
 	if err != nil {
 		return res, err
 	}
-	res = stepsResult{probe: im.Probe(), warnings: im.Warnings, users: im.Users}
-	return res, writeBuiltImage(dir, im)
+	res = stepsResult{warnings: im.Warnings, users: im.Users}
+	if req.Build.AsImage {
+		config := im.Config.Image()
+		config.Labels = map[string]string{}
+		maps.Copy(config.Labels, im.Config.Labels)
+		maps.Copy(config.Labels, req.Build.Labels)
+		return res, writeBuiltImage(dir, im.Layers, config)
+	}
+	res.probe = im.Probe()
+	return res, writeBuiltImage(dir, im.Layers, ociConfig(im.Config))
 }
 
 // ociConfig returns the parts of c that a template keeps in its image.
@@ -92,21 +100,19 @@ func ociConfig(c buildplan.Config) v1.Config {
 	return config
 }
 
-// writeBuiltImage links the layers of im into an OCI layout.
-func writeBuiltImage(dir string, im *imagebuild.Image) error {
+// writeBuiltImage links layers into an OCI layout. config is the object of that name.
+func writeBuiltImage(dir string, built []imagebuild.Layer, config any) error {
 	store, err := newBlobs(dir)
 	if err != nil {
 		return err
 	}
-	config := v1.ConfigFile{Architecture: runtime.GOARCH, OS: "linux", RootFS: v1.RootFS{Type: "layers"}, Config: ociConfig(im.Config)}
 	var layers []v1.Descriptor
-	for _, l := range im.Layers {
+	for _, l := range built {
 		digest := v1.Hash{Algorithm: "sha256", Hex: strings.TrimPrefix(l.Digest, "sha256:")}
 		if err := os.Link(l.Path, filepath.Join(string(store), digest.Hex)); err != nil && !errors.Is(err, os.ErrExist) {
 			return fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 		}
 		layers = append(layers, v1.Descriptor{MediaType: types.OCIUncompressedLayer, Digest: digest, Size: l.Size})
-		config.RootFS.DiffIDs = append(config.RootFS.DiffIDs, digest)
 	}
 	return store.writeLayout(dir, config, layers)
 }

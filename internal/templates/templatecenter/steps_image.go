@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter/imagebuild"
@@ -36,7 +37,7 @@ func (c *Center) openSandboxImage(ctx context.Context, j claim, root imagebuild.
 			err = errors.Join(err, im.close())
 		}
 	}()
-	if err := writeBuiltImage(im.dir, &imagebuild.Image{Layers: root.Layers}); err != nil {
+	if err := writeBuiltImage(im.dir, root.Layers, ociConfig(buildplan.Config{})); err != nil {
 		return nil, err
 	}
 	im.Image, err = rootfs.Resolve(ctx, rootfs.Request{

@@ -54,6 +54,9 @@ func (in *stepInputs) OpenUpload(ctx context.Context, ref string) (io.ReadCloser
 func (in *stepInputs) Base(ctx context.Context, s buildplan.Source) (*imagebuild.Base, error) {
 	if s.Kind != buildplan.FromImage {
 		base, err := in.template(ctx, s.Ref)
+		if in.req.Build.AsImage && errors.Is(err, fault.TemplateNotFound) {
+			base, err = in.template(ctx, s.Ref+":latest")
+		}
 		if s.Kind == buildplan.FromTemplate || !errors.Is(err, fault.TemplateNotFound) {
 			return base, err
 		}
@@ -93,6 +96,10 @@ func (in *stepInputs) template(ctx context.Context, ref string) (*imagebuild.Bas
 	if err != nil {
 		return nil, err
 	}
+	var check buildplan.ImageHealthcheck
+	if in.req.Build.AsImage && json.Unmarshal([]byte(a.HealthCheck), &check) == nil {
+		config.Healthcheck = check.Parse()
+	}
 	in.rep.logf("%s is template %s", ref, d.ID)
 	layer := func(ctx context.Context, read func(io.Reader) (string, error)) error {
 		return pipe(func(w io.Writer) error { return in.c.artifactLayer(ctx, a, w) }, func(r io.Reader) error {
@@ -113,6 +120,7 @@ func templateConfig(d template.Definition, a template.Artifact) (buildplan.Confi
 		return buildplan.Config{}, fault.Wrap(fault.Internal, err, "stored request of template %s", d.ID)
 	}
 	c := buildplan.Config{Entrypoint: a.Entrypoint, Cmd: a.Cmd, Env: slices.Clone(a.Env), WorkingDir: a.WorkingDir, User: a.User, Devcontainer: a.Devcontainer}
+	c.Labels, c.StopSignal = a.Labels, a.StopSignal
 	for _, p := range r.ExposedPorts {
 		c.ExposedPorts = append(c.ExposedPorts, fmt.Sprintf("%d/tcp", p))
 	}

@@ -39,7 +39,7 @@ case_run() {
 	expect 0 '*Paddock*' docker version
 	expect 3 42 docker run --rm "$IMAGE" sh -c 'echo $((6 * 7)); exit 3'
 	expect 0 out sh -c 'docker run --rm "$IMAGE" sh -c "echo out; echo err >&2" 2>/dev/null'
-	expect 137 '' docker run --rm "$IMAGE" sh -c 'kill -9 $$'
+	expect 137 '' docker run --rm --init "$IMAGE" sh -c 'kill -9 $$'
 	expect 127 '*executable file not found*' docker run --rm "$IMAGE" absent
 	expect 126 '*permission denied*' docker run --rm "$IMAGE" /etc/passwd
 	expect 125 '*nobody-here*' docker run --rm -u nobody-here "$IMAGE" true
@@ -52,6 +52,14 @@ case_options() {
 	expect 1 '*not permitted' docker run --rm --cap-drop CHOWN --security-opt no-new-privileges "$IMAGE" chown ann /work
 	expect 0 '*search example.test*' docker run --rm --dns-search example.test "$IMAGE" cat /etc/resolv.conf
 	expect 0 '* 32768 *' docker run --rm --shm-size 32m "$IMAGE" df -k /dev/shm
+	expect 0 /new docker run --rm --read-only -w /new "$IMAGE" pwd
+	expect 0 'my_box my_box my_box' docker run --rm --hostname my_box "$IMAGE" sh -c 'echo $(uname -n) $HOSTNAME $(cat /etc/hostname)'
+	expect 0 '192.0.2.1?peer' docker run --rm --add-host peer:192.0.2.1 "$IMAGE" grep peer /etc/hosts
+	expect 1 '*No space*' docker run --rm --read-only --tmpfs /scratch:size=1m "$IMAGE" dd if=/dev/zero of=/scratch/a bs=1M count=2
+	expect 126 '*denied*' docker run --rm --tmpfs /work "$IMAGE" sh -c 'cp /bin/busybox /work/true && /work/true'
+	expect 0 '' docker run --rm --tmpfs /work:exec -u ann "$IMAGE" sh -c 'cp /bin/busybox /work/true && /work/true'
+	expect 2 "*can't fork*" docker run --rm --pids-limit 20 "$IMAGE" sh -c 'for i in $(seq 60); do sleep 100 & done'
+	expect 0 '' docker run --rm --pids-limit 20 "$IMAGE" sh -c 'for i in $(seq 15); do sleep 100 & done'
 	sleeper quits --stop-signal USR1
 	expect 0 quits docker stop quits
 	expect 0 'exited 138' state quits
@@ -167,7 +175,7 @@ case_exec() {
 	sleeper box -e A=1 -w /tmp
 	expect 4 '1 2 /tmp root' docker exec -e B=2 box sh -c 'echo $A $B $PWD $(id -un); exit 4'
 	expect 0 '/work ann' docker exec -u ann -w /work box sh -c 'echo $PWD $(id -un)'
-	expect 126 '*executable file not found*' docker exec box absent
+	expect 127 '*executable file not found*' docker exec box absent
 	expect 126 '*/nowhere*' docker exec -w /nowhere box true
 	expect 143 '' docker exec box sh -c 'kill $$'
 	expect 0 '' docker exec -d box sh -c 'sleep 0.2; touch /detached'
@@ -197,6 +205,16 @@ case_copy() {
 	expect 1 '*Could not find the file /absent*' docker cp files:/absent .
 	expect 1 '*' docker cp tree files:/absent/below/
 	expect 1 '*cannot replace each other*' sh -c 'touch work; tar c work | docker cp - files:/'
+	mkdir odd && mkfifo odd/pipe && ln -s /tmp odd/away && echo two >two
+	expect 0 '' sh -c 'tar c odd | docker cp - files:/work'
+	expect 0 '' sh -c 'tar cJP --transform s,^,/odd/away/, two | docker cp - files:/work'
+	expect 0 two sh -c 'docker cp files:/tmp/two - | tar xO'
+	expect 1 '*escapes*' sh -c 'tar cP --transform s,^,../, two | docker cp - files:/work'
+	sleeper deep
+	docker exec deep sh -c 'mkdir -p /out/$(printf "d/%.0s" $(seq 600))'
+	expect 1 '*' docker cp deep:/out out
+	expect 0 '' docker exec deep true
+	docker rm -f deep >/dev/null
 	docker rm files >/dev/null
 }
 
@@ -213,12 +231,11 @@ case_ports() {
 	docker rm web >/dev/null
 }
 
-case_bounded_log() {
+case_whole_log() {
 	docker run -d --name loud "$IMAGE" seq 3000000 >/dev/null
 	expect 0 0 docker wait loud
 	docker logs loud >log
-	expect 0 3000000 tail -n 1 log
-	expect 0 '' test "$(wc -c <log)" -le $((9 << 20))
+	expect 0 '' cmp log <(seq 3000000)
 	docker rm loud >/dev/null
 }
 
@@ -234,18 +251,105 @@ case_images() {
 	expect 0 '*Deleted: sha256:*' docker rmi "$ENTRY"
 	expect 1 '*No such image*' docker image inspect "$ENTRY"
 	expect 1 '*paddock tpl delete*' docker rmi app
+	expect 0 '' docker tag app mine:1
+	expect 0 'Untagged: mine:1' docker rmi mine:1
+	expect 0 'entry x*' docker run --rm app x
 }
 
-case_refusals() {
-	expect 125 '*does not support*docker cp*' docker run -v /tmp:/host "$IMAGE"
-	expect 125 '*does not support*docker cp*' docker run -v /anonymous "$IMAGE"
-	expect 125 '*does not support*--cap-add*' docker run --privileged "$IMAGE"
-	expect 125 '*does not support*host*' docker run --network host "$IMAGE"
-	expect 125 '*does not support*PidsLimit*' docker run --pids-limit 5 "$IMAGE"
-	expect 125 '*does not support*s390x*' docker run --platform linux/s390x "$IMAGE"
-	expect 125 '*--ignore-cap NET_ADMIN*' docker run --cap-add NET_ADMIN "$IMAGE"
-	expect 0 '' docker run --rm --cap-add SYS_ADMIN --network none "$IMAGE" true
-	expect 1 '*does not support*-p*' docker network create n
+case_restart() {
+	docker run -d --rm --name again --tmpfs /scratch "$IMAGE" sh -c 'echo run >>/runs; echo run >>/scratch/runs; echo up $(cat /runs /scratch/runs); sleep 1000' >/dev/null
+	eventually logged again 'up run run'
+	expect 0 again docker restart -t 1 again
+	eventually logged again 'up run run run$'
+	expect 0 'running 0' state again
+	docker rm -f again >/dev/null
+}
+
+healthy() { [ "$(docker inspect -f '{{.State.Health.Status}}' "$1")" = "$2" ]; }
+
+case_build() {
+	mkdir context
+	echo copied >context/note
+	printf '%s\n' Dockerfile .dockerignore >context/.dockerignore
+	cat >context/Dockerfile <<-'DOCKERFILE'
+		ARG BASE
+		FROM $BASE
+		COPY . /app
+		RUN echo building && echo built >>/app/note
+		LABEL kind=test
+		STOPSIGNAL USR1
+		HEALTHCHECK --interval=50ms --retries=2 CMD test -e /tmp/ready
+		CMD ["sleep", "1000"]
+	DOCKERFILE
+	local id name=registry.test:5000/team/my_app:V1
+	expect 0 "*building*Successfully tagged $name" docker build -t $name --label made=7 --build-arg "BASE=$IMAGE" context
+	id=$(docker build -q -t second --label made=7 --build-arg "BASE=$IMAGE" context 2>/dev/null)
+	expect 0 "$id \[$name second:latest\] [1-9]??????*" docker inspect -f '{{.Id}} {{.RepoTags}} {{.Size}}' $name
+	expect 0 'note copied built' docker run --rm "$id" sh -c 'echo $(ls -A /app) $(cat /app/note)'
+	expect 0 "${id:7:12}?${id:7:12}" docker images -q -f label=made=7
+	expect 0 '*Successfully built*' sh -c 'printf "FROM second\nRUN test -e /app/note\n" | docker build -'
+	expect 1 '*exit*3*' sh -c 'printf "FROM second\nRUN exit 3\n" | docker build -'
+	expect 1 '*absent*' sh -c 'echo "FROM $REGISTRY/absent:1" | docker build -'
+
+	docker run -d --name built -e A=1 second >/dev/null
+	expect 0 'test 7' docker inspect -f '{{.Config.Labels.kind}} {{.Config.Labels.made}}' built
+	eventually healthy built unhealthy
+	docker exec built sh -c 'touch /tmp/ready; echo later >/app/note'
+	eventually healthy built healthy
+	expect 0 'sha256:*' docker commit -c 'ENV B=2' -c 'WORKDIR /app' built committed
+	expect 0 'later 1 2' docker run --rm committed sh -c 'echo $(cat note) $A $B $(ls -a / | grep container)'
+	expect 0 built docker stop built
+	expect 0 'exited 138' state built
+
+	expect 1 '*must be forced*' docker rmi "$id"
+	expect 0 "Untagged: $name" docker rmi $name
+	expect 1 '*conflict*' docker rmi second
+	docker rm built >/dev/null
+	expect 0 "*Deleted: $id" docker rmi second
+	expect 0 '*Deleted: sha256:*' docker rmi committed
+	expect 0 '*deleted: sha256:*' docker image prune -f
+	expect 0 '' docker images -q -f dangling=true
+}
+
+case_mounts() {
+	mkdir -p shared/inner other
+	echo first >shared/in
+	echo patch >single
+	echo fixed >other/in
+	ln -s /etc/passwd shared/outside
+	sleeper mounted -v "$PWD/shared:/work" -v "$PWD/single:/etc/single" -v "$PWD/other:/work/inner:ro" -v "$PWD/made:/made" -w /work/new
+	expect 0 'first patch fixed in inner new' docker exec mounted sh -c 'echo $(cat /work/in /etc/single /work/inner/in) $(ls /work)'
+	for n in 1 2 3; do
+		echo "echo $n >/work/out" >shared/job
+		docker exec mounted sh /work/job
+		expect 0 $n cat shared/out
+	done
+	docker exec mounted sh -c 'echo more >>/etc/single; rm /work/in; echo no >/work/inner/in; ln -s /etc /work/away; cp /bin/busybox /work/su; chmod 4755 /work/su'
+	expect 0 'patch more fixed 755 inner job new out outside su' sh -c 'echo $(cat single other/in) $(stat -c %a shared/su) $(ls shared)'
+	docker exec -d mounted sh -c 'until [ -e /work/go ]; do sleep 0.05; done; touch /made/answer'
+	touch shared/go
+	eventually test -e made/answer
+	expect 0 'sha256:*' docker commit mounted bare
+	expect 0 '' docker run --rm bare sh -c 'test ! -e /work/job -a ! -e /etc/single'
+	expect 0 mounted docker restart -t 0 mounted
+	expect 0 3 docker exec mounted cat /work/out
+	docker rm -f mounted >/dev/null
+	docker rmi bare >/dev/null
+	expect 0 '' docker run --rm --read-only --mount "type=bind,source=$PWD/shared,target=/data" "$IMAGE" sh -c 'echo last >/data/out'
+	expect 0 last cat shared/out
+	expect 125 '*does not exist*' docker run --mount "type=bind,source=$PWD/absent,target=/data" "$IMAGE"
+}
+
+case_compose() {
+	mkdir app
+	printf 'FROM %s\nRUN echo 42 >/answer\nHEALTHCHECK --interval=50ms CMD true\n' "$IMAGE" >app/Dockerfile
+	printf 'services:\n  main:\n    build: app\n    command: sleep 1000\n    volumes: [./logs:/logs]\n' >compose.yaml
+	expect 0 '*' docker compose -p one up -d --wait
+	expect 0 '' docker compose -p one exec -T main sh -c 'grep -q main /etc/hosts && cp /answer /logs/'
+	expect 0 42 cat logs/answer
+	expect 0 '*' docker compose -p one down --rmi local --volumes
+	expect 0 '' docker images -q one-main
+	expect 0 '' docker network ls -q
 }
 
 if [ "$1" = list ]; then

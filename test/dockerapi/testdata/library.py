@@ -2,6 +2,7 @@
 
 import io
 import os
+import socket
 import tarfile
 import threading
 import unittest
@@ -36,6 +37,34 @@ class Library(unittest.TestCase):
     def test_run(self) -> None:
         out = client.containers.run(IMAGE, ["sh", "-c", "echo $A; printf b"], environment={"A": "a"}, remove=True, mem_limit="300m", nano_cpus=10**8)
         self.assertEqual(out, b"a\nb")
+
+    def test_large_output_is_whole(self) -> None:
+        for size, remove in (600_000, True), (12_000_000, True), (12_000_000, False):
+            out = client.containers.run(IMAGE, ["sh", "-c", f"yes 123456789 | head -c {size}"], remove=remove, name="loud")
+            self.assertTrue(out == b"123456789\n" * (size // 10), f"{len(out)} of {size} bytes arrived")
+        client.containers.get("loud").remove()
+
+    def test_clients_that_leave_give_up_their_places(self) -> None:
+        for _ in range(300):
+            attached = client.api.attach_socket(self.box.id, {"stdout": 1, "stream": 1})
+            attached._sock.shutdown(socket.SHUT_RDWR)
+        self.assertEqual(self.box.logs(), b"")
+
+    def test_standard_fields(self) -> None:
+        info = client.info()
+        self.assertGreater(min(info["Images"], info["NCPU"], info["MemTotal"]), 0)
+        self.assertEqual((info["ExperimentalBuild"], self.box.attrs["HostConfig"]["LogConfig"]["Config"]), (False, {}))
+
+    def test_build_and_commit(self) -> None:
+        built, log = client.images.build(fileobj=io.BytesIO(f"FROM {IMAGE}\r\nRUN echo made | tee /made\r\n".encode("utf-8-sig")), tag="py/built")
+        self.assertEqual(built.tags, ["py/built:latest"])
+        self.assertIn("made", "".join(part.get("stream", "") for part in log))
+        self.assertEqual(client.containers.run(built, "cat /made", remove=True), b"made\n")
+        self.assertRaises(docker.errors.BuildError, client.images.build, fileobj=io.BytesIO(b"FROM py/built\nRUN false"))
+        committed = self.box.commit("py/committed", "1", conf={"Cmd": ["echo", "new"]})
+        self.assertEqual(client.containers.run(committed, remove=True), b"new\n")
+        for image in built, committed:
+            image.remove()
 
     def test_archives(self) -> None:
         for mode in ("w", "w:gz"):

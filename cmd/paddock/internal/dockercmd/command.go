@@ -15,6 +15,9 @@ import (
 // otherEngine has the variables that would send Docker's clients to another engine, or make them expect TLS.
 var otherEngine = []string{"DOCKER_HOST", "DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"}
 
+// classicBuilder makes Docker's CLI and Compose send their builds to the server, instead of starting BuildKit.
+var classicBuilder = []string{"DOCKER_BUILDKIT=0", "COMPOSE_BAKE=false"}
+
 // runCommand runs the user's command against the server at address, and passes signals on to it.
 func runCommand(a *cli.App, command []string, address string) error {
 	cmd := exec.Command(command[0], command[1:]...) //nolint:noctx // it decides itself when to end after a signal
@@ -23,7 +26,7 @@ func runCommand(a *cli.App, command []string, address string) error {
 		name, _, _ := strings.Cut(entry, "=")
 		return slices.Contains(otherEngine, name)
 	})
-	cmd.Env = append(cmd.Env, "DOCKER_HOST="+address)
+	cmd.Env = append(append(cmd.Env, "DOCKER_HOST="+address), classicBuilder...)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)

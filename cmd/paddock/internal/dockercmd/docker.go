@@ -4,9 +4,13 @@ package dockercmd
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,6 +33,7 @@ type options struct {
 	socket    string
 	pull      []string
 	pullFrom  string
+	logCalls  bool
 }
 
 // Command returns `paddock docker`.
@@ -39,9 +44,9 @@ func Command(a *cli.App) *cobra.Command {
 		Long: `Serve a subset of Docker's API on a private socket, and run a command with DOCKER_HOST set to it.
 Each container is a sandbox, and each image is a template. Without a command, serve until interrupted.
 
-The exit status is the command's. It is 125 if Paddock failed a container, or if a container missed
-a download with --record or --replay; the results of that container are not valid.
-Containers expire ten minutes after the last "paddock docker" has stopped.`,
+The exit status is the command's. It is 125 if Paddock failed a container, if a create or a build was
+refused as unsupported, or if a container missed a download with --record or --replay.
+Containers are stopped ten minutes after the last "paddock docker" has ended, and keep their files for a week.`,
 		Example: `  paddock docker -- docker run --rm python:3.13 python -c 'print(6 * 7)'
   paddock docker --ignore-cap SYS_ADMIN --memory 4Gi -- python -m swebench.harness.run_evaluation ...
   paddock docker --pull-from images.txt -- true
@@ -61,6 +66,8 @@ Containers expire ten minutes after the last "paddock docker" has stopped.`,
 	f.StringVar(&o.Driver, "driver", "", "runtime: runsc, oci or microvm (default: the template's, else the host's)")
 	f.DurationVar(&o.Wait, "wait", time.Hour, "how long the create of a container waits for capacity or quota")
 	f.StringSliceVar(&o.IgnoredCaps, "ignore-cap", nil, "start containers without this capability when they ask for it, such as SYS_ADMIN")
+	f.StringSliceVar(&o.IgnoredOptions, "ignore-option", nil, "drop this option of Docker when it cannot be honored, instead of refusing the call, such as network or privileged")
+	f.BoolVar(&o.logCalls, "log-calls", false, "print each call of Docker's API, with its outcome, on standard error")
 	f.StringVar(&o.socket, "socket", "", "path of the socket (default: in a new temporary directory)")
 	f.StringArrayVar(&o.pull, "pull", nil, "convert this image before serving; may be repeated")
 	f.StringVar(&o.pullFrom, "pull-from", "", "convert the images in this file, one on each line, before serving")
@@ -97,6 +104,9 @@ func (o *options) complete(a *cli.App, c *cobra.Command) error {
 	o.Network.AllowInternetAccess = cmp.Or(o.Network.AllowInternetAccess, new(len(o.Network.AllowOut) == 0))
 	o.Version = a.Version
 	o.Warn = func(message string) { a.Warnf("%s", message) }
+	if o.logCalls {
+		o.Log = func(line string) { cli.Printf(a.Stderr, "docker: %s\n", cli.OneLine(line)) }
+	}
 	listed, err := readImageList(o.pullFrom)
 	o.pull = append(o.pull, listed...)
 	return err
@@ -121,7 +131,7 @@ func (o *options) run(ctx context.Context, a *cli.App, api *client.Client, comma
 	defer remove()
 	address := "unix://" + filepath.ToSlash(listener.Addr().String())
 	if len(command) == 0 {
-		cli.Printf(a.Stdout, "export DOCKER_HOST=%s\n", address)
+		cli.Printf(a.Stdout, "export DOCKER_HOST=%s\nexport %s\n", address, strings.Join(classicBuilder, " "))
 		return reportFailures(a, server.Serve(ctx, listener), server.Failures)
 	}
 	// After Ctrl-C, the command still needs the server to remove its containers.
@@ -149,6 +159,7 @@ func listen(ctx context.Context, path string) (_ net.Listener, remove func(), _ 
 	path, err := filepath.Abs(path)
 	var listener net.Listener
 	if err == nil {
+		removeStale(ctx, path)
 		restore := createPrivately() // Another user could connect before a later change of its permissions.
 		listener, err = new(net.ListenConfig).Listen(ctx, "unix", path)
 		restore()
@@ -163,25 +174,39 @@ func listen(ctx context.Context, path string) (_ net.Listener, remove func(), _ 
 	return listener, remove, nil
 }
 
-// reportFailures names the containers that Paddock has failed, and lists the misses. If there are any, it replaces the command's result.
+// removeStale removes the socket of a server that was killed.
+func removeStale(ctx context.Context, path string) {
+	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != fs.ModeSocket {
+		return
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
+	if err == nil {
+		_ = conn.Close() // it only had to be accepted
+	} else if errors.Is(err, syscall.ECONNREFUSED) {
+		_ = os.Remove(path) // otherwise the listen reports it
+	}
+}
+
+// reportFailures names the containers that Paddock has failed, and lists the misses and the refusals. If there are any, it replaces the command's result.
 func reportFailures(a *cli.App, result error, list func() []dockerapi.Failure) error {
 	failures := list()
 	if len(failures) == 0 {
 		return result
 	}
-	section := func(missed bool, heading string) {
+	section := func(kind dockerapi.FailureKind, heading string) {
 		for _, f := range failures {
-			if f.Missed != missed {
+			if f.Kind != kind {
 				continue
 			}
 			if heading != "" {
 				cli.Printf(a.Stderr, "error: %s:\n", heading)
 				heading = ""
 			}
-			cli.Printf(a.Stderr, "  %s: %v\n", f.Container, f.Err)
+			cli.Printf(a.Stderr, "  %s: %v\n", f.Subject, f.Err)
 		}
 	}
-	section(true, "these downloads are not in the recording, so their containers may have failed for that reason")
-	section(false, "Paddock failed these containers, so their results are not valid; run their jobs again")
+	section(dockerapi.Refused, "these calls were refused, so their jobs may have failed for that reason")
+	section(dockerapi.Missed, "these downloads are not in the recording, so their containers may have failed for that reason")
+	section(dockerapi.Failed, "Paddock failed these containers, so their results are not valid; run their jobs again")
 	return cli.ExitStatus(statusFailed)
 }

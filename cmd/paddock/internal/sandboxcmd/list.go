@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
 )
 
 func listCommand(a *cli.App) *cobra.Command {
@@ -90,14 +91,44 @@ func pipedTable(list []client.Sandbox) func(io.Writer) {
 
 func terminalTable(list []client.Sandbox, aliases map[string]string, now time.Time) func(io.Writer) {
 	return tenantTable("SANDBOX_ID\tNAME\tSTATUS\tTEMPLATE\tHOST\tIP\tAGE\tDURABLE\tREASON", list, tenantOfSandbox, func(w io.Writer, s client.Sandbox) {
-		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.SandboxID, cli.OrDash(s.Name), s.Status, cmp.Or(aliases[s.TemplateID], s.TemplateID),
+		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.SandboxID, cli.OrDash(cmp.Or(containerLabel(s, containerlink.LabelName), s.Name)), s.Status,
+			cmp.Or(containerLabel(s, containerlink.LabelImage), aliases[s.TemplateID], s.TemplateID),
 			cli.OrDash(s.HostID), cli.OrDash(s.SandboxIP), cli.Age(s.CreatedAt, now), durableCell(s.Durable), reasonCell(s))
 	})
 }
 
 func tenantOfSandbox(s client.Sandbox) string { return s.Tenant }
 
+// containerLabel returns a label of a sandbox that holds a container of `paddock docker`, and "" for any other.
+func containerLabel(s client.Sandbox, name string) string {
+	if s.Labels[containerlink.Label] == "" || !strings.HasPrefix(s.Name, "docker-") { // A copy has only the labels.
+		return ""
+	}
+	return cli.OneLine(s.Labels[name])
+}
+
+// containerNote describes the container in a sandbox, if there is one.
+func containerNote(s client.Sandbox) string {
+	note := containerLabel(s, containerlink.LabelName)
+	if note == "" {
+		return ""
+	}
+	note = "container " + note + " of " + cmp.Or(containerLabel(s, containerlink.LabelImage), s.TemplateID)
+	switch code, _, _ := strings.Cut(containerLabel(s, containerlink.LabelExit), " "); {
+	case s.Labels[containerlink.LabelFailed] != "":
+		return note + " has failed"
+	case code != "":
+		return note + " has exited (" + code + ")"
+	case s.Phase == "timed_out":
+		return note + " was abandoned"
+	}
+	return note
+}
+
 func reasonCell(s client.Sandbox) string {
+	if note := containerNote(s); note != "" {
+		s.Reason = strings.TrimSuffix(note+"; "+s.Reason, "; ")
+	}
 	if s.Idle {
 		s.Reason = strings.TrimSuffix("idle; "+s.Reason, "; ")
 	}

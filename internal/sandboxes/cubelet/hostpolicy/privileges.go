@@ -29,6 +29,9 @@ type Privileges struct {
 	Set          bool     `json:"set,omitempty"` // Capabilities replaces the default set
 	NoNewPrivs   bool     `json:"no_new_privs,omitempty"`
 	ReadOnlyRoot bool     `json:"read_only_root,omitempty"`
+
+	Tmpfs        []sandbox.Tmpfs `json:"tmpfs,omitempty"`
+	MaxProcesses int64           `json:"max_processes,omitempty"`
 }
 
 // HostMount is a host directory that a sandbox mounts.
@@ -56,9 +59,12 @@ func ParsePrivileges(cfg config.Cubelet, driver string, p *hostpb.Privileges) (*
 	if p == nil {
 		return nil, nil
 	}
-	parsed := Privileges{Set: p.GetSetCapabilities(), NoNewPrivs: p.GetNoNewPrivs(), ReadOnlyRoot: p.GetReadOnlyRoot()}
+	parsed := Privileges{Set: p.GetSetCapabilities(), NoNewPrivs: p.GetNoNewPrivs(), ReadOnlyRoot: p.GetReadOnlyRoot(), MaxProcesses: max(p.GetMaxProcesses(), 0)}
+	var err error
+	if parsed.Tmpfs, err = sandbox.ParseTmpfs(p.GetTmpfs()); err != nil {
+		return nil, err
+	}
 	if parsed.Set {
-		var err error
 		if parsed.Capabilities, err = sandbox.Capabilities(p.GetCapabilities(), []string{"ALL"}); err != nil {
 			return nil, err
 		}
@@ -134,7 +140,7 @@ func (p *Privileges) ForRuntime() (r runtime.Privileges, bounding string) {
 	if p == nil {
 		return r, ""
 	}
-	r = runtime.Privileges{NoNewPrivs: p.NoNewPrivs, ReadOnlyRoot: p.ReadOnlyRoot}
+	r = runtime.Privileges{NoNewPrivs: p.NoNewPrivs, ReadOnlyRoot: p.ReadOnlyRoot, Tmpfs: slices.Clone(p.Tmpfs), MaxProcesses: p.MaxProcesses}
 	if p.Set {
 		r.Capabilities = slices.Concat(sandbox.DefaultCapabilities(), sandbox.ExtraCapabilities(p.Capabilities))
 		var mask uint64

@@ -175,7 +175,7 @@ func identify(s runtime.Sandbox, id vminit.Identity) vminit.Request {
 func specOf(s runtime.Sandbox) *vminit.Spec {
 	spec := &vminit.Spec{
 		Args: s.Args, Env: s.Env, IdlePort: s.IdlePort, NoNewPrivs: s.Privileges.NoNewPrivs, ReadOnlyRoot: s.Privileges.ReadOnlyRoot,
-		OpenFiles: min(cmp.Or(s.OpenFiles, maxOpenFiles), maxOpenFiles), PIDs: s.PIDs, MemBytes: s.MemBytes,
+		OpenFiles: min(cmp.Or(s.OpenFiles, maxOpenFiles), maxOpenFiles), PIDs: s.Tasks(), Tmpfs: s.Privileges.Tmpfs, MemBytes: s.MemBytes,
 	}
 	names := s.Privileges.Capabilities
 	if names == nil {

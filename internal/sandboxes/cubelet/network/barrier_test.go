@@ -149,7 +149,9 @@ func checkDamage(r *fixture, everyPart bool) {
 	if everyPart {
 		damages = append(damages, "delete table "+table, "flush table "+table, stale, "add table "+table+" { flags dormant; }")
 		for _, part := range regexp.MustCompile(`(?m)^\t(chain|set|map) (\w+)`).FindAllStringSubmatch(rules(t), -1) {
-			damages = append(damages, fmt.Sprintf("flush %s %s %s", part[1], table, part[2]))
+			if part[2] != "unanswered" { // It is empty, so a flush changes nothing.
+				damages = append(damages, fmt.Sprintf("flush %s %s %s", part[1], table, part[2]))
+			}
 		}
 	}
 	for i, damage := range damages {

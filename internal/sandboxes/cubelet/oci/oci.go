@@ -254,6 +254,9 @@ func mounts(s runtime.Sandbox) []specs.Mount {
 		options := []string{"nosuid", "nodev", dir.Mode, fmt.Sprintf("size=%d", s.WritableBytes)}
 		list = append(list, specs.Mount{Destination: dir.Path, Type: "tmpfs", Source: "tmpfs", Options: options})
 	}
+	for _, t := range s.Privileges.Tmpfs {
+		list = append(list, specs.Mount{Destination: t.Path, Type: "tmpfs", Source: "tmpfs", Options: t.Options()})
+	}
 	for _, m := range s.Mounts {
 		list = append(list, specs.Mount{Destination: m.Target, Type: "bind", Source: m.Source, Options: m.Options()})
 	}

@@ -15,13 +15,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/inroot"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // Compose replaces box.RootFS with a read-only overlay if the template lacks something that a
 // runtime cannot add: mount points, the generated files of a read-only root, or the files of the directories guest and
 // gpuDriver, each of which may be "". Unmount removes the overlay.
 func (r Mounts) Compose(box *runtime.Sandbox, guest, gpuDriver string) error {
-	if len(box.Mounts) == 0 && !box.Privileges.ReadOnlyRoot && guest == "" && gpuDriver == "" {
+	if len(box.Mounts)+len(box.Privileges.Tmpfs) == 0 && !box.Privileges.ReadOnlyRoot && guest == "" && gpuDriver == "" {
 		return nil
 	}
 	top := filepath.Join(box.Dir, "top")
@@ -54,6 +55,18 @@ func fillTop(box *runtime.Sandbox, top, gpuDriver string) error {
 			return fault.Wrap(fault.InvalidInput, err, "mount at %s", m.Target)
 		}
 	}
+	for i, t := range box.Privileges.Tmpfs {
+		dir, err := inroot.Dir(base, t.Path[1:]) // such as /var/run
+		if err == nil && sandbox.IsSystemPath(path.Join("/", dir)) {
+			err = fmt.Errorf("it is a link to %s", path.Join("/", dir))
+		}
+		if err == nil {
+			box.Privileges.Tmpfs[i].Path, err = "/"+dir, mkdirAll(base, top, dir)
+		}
+		if err != nil {
+			return fault.Wrap(fault.InvalidInput, err, "tmpfs at %s", t.Path)
+		}
+	}
 	if gpuDriver != "" {
 		if err := addGPU(base, top, gpuDriver, box.GPU.Devices); err != nil {
 			return fault.Wrap(fault.InvalidInput, err, "adding NVIDIA's driver to the template")
@@ -75,6 +88,11 @@ func fillTop(box *runtime.Sandbox, top, gpuDriver string) error {
 	for _, dir := range []string{tmp, "run", "proc", "sys", "dev"} { // the runtime's mount points
 		if err := mkdirAll(base, top, dir); err != nil {
 			return fault.Wrap(fault.InvalidInput, err, "read_only_root: /%s in the template", dir)
+		}
+	}
+	if dir, err := inroot.Dir(base, strings.TrimPrefix(box.WorkDir, "/")); err == nil && dir != "." { // Otherwise a command reports the cause.
+		if err := mkdirAll(base, top, dir); err != nil {
+			return fault.Wrap(fault.InvalidInput, err, "read_only_root: the working directory %s", box.WorkDir)
 		}
 	}
 	for _, f := range box.Files {

@@ -36,8 +36,12 @@ func encodeLimits(s runtime.Sandbox) json.RawMessage {
 	if s.Unnamed {
 		cpus = 1 // else the guest would start a scheduler thread for each core of the host
 	}
+	processes := s.PIDs / hostTasks
+	if n := s.Privileges.MaxProcesses; n > 0 && n < processes {
+		processes = n + 1 // with the guest
+	}
 	return fmt.Appendf(nil, `{"MemBytes":%d,"CPUs":%d,"MilliCPU":%d,"Processes":%d,"ShmBytes":%d,"OneCore":%t}`,
-		s.MemBytes, cpus, s.MilliCPU, s.PIDs/hostTasks, s.Shm(), s.OneCore)
+		s.MemBytes, cpus, s.MilliCPU, processes, s.Shm(), s.OneCore)
 }
 
 // cgroupMounts returns the mount of gVisor's own cgroup files, which show the limits. A stock

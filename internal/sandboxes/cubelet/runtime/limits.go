@@ -8,6 +8,17 @@ const DefaultShmBytes = 64 << 20
 // Shm returns the size of /dev/shm in bytes.
 func (s Sandbox) Shm() int64 { return cmp.Or(s.ShmBytes, DefaultShmBytes) }
 
+// guestThreads is room for the guest, whose threads share a Linux kernel's limit with the programs that it starts.
+const guestThreads = 32
+
+// Tasks returns the limit on processes and threads for a driver whose sandboxes run on Linux.
+func (s Sandbox) Tasks() int64 {
+	if n := s.Privileges.MaxProcesses; n > 0 && n < s.PIDs-guestThreads {
+		return n + guestThreads
+	}
+	return s.PIDs
+}
+
 // CPUs returns the CPU limit rounded up to whole CPUs; 0 if there is none.
 func (s Sandbox) CPUs() int64 { return (s.MilliCPU + 999) / 1000 }
 

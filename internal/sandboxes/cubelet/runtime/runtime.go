@@ -10,7 +10,10 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // Usage is what a sandbox's own kernel has counted. An older one may report only the events.
@@ -35,6 +38,7 @@ type Sandbox struct {
 	Layer         string // optional tar of an earlier generation's changes, applied over RootFS
 	Files         []File // put over RootFS and Layer before the start; each directory precedes its entries
 	TmpDir        string // with a read-only root: the directory of RootFS that /tmp leads to, if that is a link
+	WorkDir       string // with a read-only root: a directory to add to RootFS, if that lacks it
 	OpenFiles     uint64 // per-process limit; 0 selects the driver's default
 	Privileges    Privileges
 
@@ -89,10 +93,18 @@ type Privileges struct {
 	// ReadOnlyRoot leaves only /tmp, /run and mounts writable. Layer and Files are then ignored, so RootFS
 	// must be complete.
 	ReadOnlyRoot bool
+	Tmpfs        []sandbox.Tmpfs
+	MaxProcesses int64 // of the user's programs; 0: only Sandbox.PIDs applies
 }
 
 // ScratchDirs returns the directories of a read-only root that get a tmpfs, in the order of their mounts.
 func (s Sandbox) ScratchDirs() []ScratchDir {
+	return slices.DeleteFunc(s.defaultScratchDirs(), func(dir ScratchDir) bool {
+		return slices.ContainsFunc(s.Privileges.Tmpfs, func(t sandbox.Tmpfs) bool { return t.Path == dir.Path })
+	})
+}
+
+func (s Sandbox) defaultScratchDirs() []ScratchDir {
 	run := ScratchDir{"/run", "mode=755"}
 	switch tmp := (ScratchDir{cmp.Or(s.TmpDir, "/tmp"), "mode=1777"}); {
 	case !s.Privileges.ReadOnlyRoot:

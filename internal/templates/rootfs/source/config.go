@@ -113,6 +113,9 @@ func readRuntimeConfig(m map[string]json.RawMessage, l Limits) (Config, error) {
 	if len(c.HealthCheck) > maxHealthCheck {
 		return c, fault.New(fault.ImageConfigRefused, "its Healthcheck has %d bytes, the limit is %d", len(c.HealthCheck), maxHealthCheck)
 	}
+	if json.Unmarshal(m["StopSignal"], &c.StopSignal) != nil || len(c.StopSignal) > maxName { // No sandbox needs it.
+		c.StopSignal = ""
+	}
 	err = c.readLabels(m, l)
 	return c, err
 }
@@ -175,7 +178,7 @@ func readSet(m map[string]json.RawMessage, field, item string, maxLen int, l Lim
 	return list, l.checkList(field, list)
 }
 
-// readLabels enforces the limits on labels, and reads the only one that a template keeps.
+// readLabels enforces the limits on labels, and reads those whose values are text.
 func (c *Config) readLabels(m map[string]json.RawMessage, l Limits) error {
 	labels, err := nestedObject("config.Labels", m, "Labels")
 	if err != nil {
@@ -186,6 +189,9 @@ func (c *Config) readLabels(m map[string]json.RawMessage, l Limits) error {
 	}
 	if n := int64(len(m["Labels"])); n > l.ConfigBytes {
 		return fault.New(fault.ImageConfigRefused, "its labels have %d bytes, the limit is %d", n, l.ConfigBytes)
+	}
+	if len(labels) > 0 {
+		_ = json.Unmarshal(m["Labels"], &c.Labels) // it goes on after a value of another type
 	}
 	if json.Unmarshal(labels[DevcontainerLabel], &c.Devcontainer) == nil && len(labels) == 1 {
 		c.Other = slices.DeleteFunc(c.Other, func(field string) bool { return field == "Labels" })

@@ -109,6 +109,8 @@ type Config struct {
 	Volumes              []string // sorted
 	Devcontainer         string   // the value of DevcontainerLabel
 	HealthCheck          string   // the object Healthcheck in JSON, unless it is missing or turns the check off
+	StopSignal           string
+	Labels               map[string]string
 	// Other names the remaining fields that the image sets to a value other than
 	// the default, sorted.
 	Other []string

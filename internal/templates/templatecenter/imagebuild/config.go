@@ -29,11 +29,7 @@ func ConfigOf(im *source.Image) (buildplan.Config, error) {
 	var file struct {
 		Config struct {
 			Shell, OnBuild []string
-			Healthcheck    struct {
-				Test                           []string
-				Interval, Timeout, StartPeriod time.Duration
-				Retries                        int
-			}
+			Healthcheck    buildplan.ImageHealthcheck
 		}
 	}
 	if err := json.Unmarshal(im.RawConfig, &file); err != nil {
@@ -42,13 +38,9 @@ func ConfigOf(im *source.Image) (buildplan.Config, error) {
 	c := buildplan.Config{
 		Entrypoint: im.Config.Entrypoint, Cmd: im.Config.Cmd, Env: im.Config.Env, Shell: file.Config.Shell, OnBuild: file.Config.OnBuild,
 		WorkingDir: im.Config.WorkingDir, User: im.Config.User, ExposedPorts: im.Config.ExposedPorts, Devcontainer: im.Config.Devcontainer,
+		Labels: im.Config.Labels, StopSignal: im.Config.StopSignal,
 	}
-	if h := file.Config.Healthcheck; len(h.Test) > 1 {
-		c.Healthcheck = &buildplan.Healthcheck{Command: h.Test[1:], Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, Retries: h.Retries}
-		if h.Test[0] == "CMD-SHELL" {
-			c.Healthcheck.Command = slices.Concat([]string{"/bin/sh", "-c"}, h.Test[1:])
-		}
-	}
+	c.Healthcheck = file.Config.Healthcheck.Parse()
 	return c, nil
 }
 

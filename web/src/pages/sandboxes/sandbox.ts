@@ -12,6 +12,16 @@ const phaseLabels: Record<string, string> = { idling: 'idle', idle_moving: 'idle
 
 /** What a sandbox's badge says. */
 export const shownState = ({ phase, status }: Pick<Sandbox, 'phase' | 'status'>) => phaseLabels[phase ?? ''] ?? phase ?? status;
+
+/** The container of `paddock docker` that a sandbox holds. A copy of such a sandbox has the labels, but not the name. */
+export function containerOf({ labels = {}, name, phase }: Sandbox): { name: string; image?: string; ending?: string } | undefined {
+  const container = labels['paddock.docker.name'];
+  if (!container || !name?.startsWith('docker-')) return undefined;
+  const code = labels['paddock.docker.exit']?.split(' ')[0];
+  const stopped = code ? `Exited (${code})` : phase === 'timed_out' ? 'Abandoned' : undefined;
+  return { name: container, image: labels['paddock.docker.image'], ending: labels['paddock.docker.failed'] ? 'Failed' : stopped };
+}
+
 export const hasEnded = (sandbox: Sandbox) => sandbox.status === 'TERMINATING' || sandbox.status === 'TERMINATED';
 
 export const pauseSandbox = (id: string) => body(master.POST('/cube/sandbox/pause', { body: { sandbox_id: id } }));

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // Saved memory includes the init that booted it, so later releases must keep speaking this protocol.
@@ -70,7 +71,8 @@ type Spec struct {
 	OpenFiles    uint64 // per-process limit
 	PIDs         int64  // processes and threads; 0: unlimited
 	MemBytes     int64
-	IdlePort     int // see runtime.Sandbox
+	IdlePort     int             // see runtime.Sandbox
+	Tmpfs        []sandbox.Tmpfs `json:",omitempty"`
 }
 
 // Identity is what distinguishes a sandbox from the others that start from the same memory.

@@ -93,19 +93,34 @@ func (m *machine) mountRoot() (err error) {
 	if err := mountAll(mounts); err != nil {
 		return err
 	}
-	if m.root, err = os.Open(newRoot); err != nil || !m.spec.ReadOnlyRoot {
+	if m.root, err = os.Open(newRoot); err != nil {
 		return err
 	}
-	return inRoot(newRoot, func() error {
+	return inRoot(newRoot, m.spec.mountTmpfs)
+}
+
+// mountTmpfs mounts the scratch directories of a read-only root, and those that the create has asked for.
+func (s Spec) mountTmpfs() error {
+	const restricted = unix.MS_NOSUID | unix.MS_NODEV
+	var mounts []mountPoint
+	if s.ReadOnlyRoot {
 		tmp, err := filepath.EvalSymlinks("/tmp") // it may lead below /run
 		if err != nil {
 			return err
 		}
-		return mountAll([]mountPoint{
-			{"tmpfs", "/run", "tmpfs", unix.MS_NOSUID | unix.MS_NODEV, "mode=755"},
-			{"tmpfs", tmp, "tmpfs", unix.MS_NOSUID | unix.MS_NODEV, "mode=1777"},
-		})
-	})
+		mounts = []mountPoint{{"tmpfs", "/run", "tmpfs", restricted, "mode=755"}, {"tmpfs", tmp, "tmpfs", restricted, "mode=1777"}}
+	}
+	for _, t := range s.Tmpfs {
+		var flags uintptr = restricted
+		if !t.Exec {
+			flags |= unix.MS_NOEXEC
+		}
+		if t.ReadOnly {
+			flags |= unix.MS_RDONLY
+		}
+		mounts = append(mounts, mountPoint{"tmpfs", t.Path, "tmpfs", flags, strings.Join(t.Settings, ",")})
+	}
+	return mountAll(mounts)
 }
 
 // prepareNested moves all of a directory into the upper layer, unless its path has a link or a file.

@@ -4,7 +4,7 @@ import { Badge, Button, Id, RelativeTime, StatusBadge, type Column } from '../..
 import { TemplateLink } from '../../templates/TemplateLink';
 import { isDurable } from '../Durability';
 import { Labels, RunLink, runOf } from '../Labels';
-import { hasEnded, isPaused, isRunning, sandboxHref, shownState, type Sandbox } from '../sandbox';
+import { containerOf, hasEnded, isPaused, isRunning, sandboxHref, shownState, type Sandbox } from '../sandbox';
 import { useSandboxActions } from '../useSandboxActions';
 
 /** An operator's list has every tenant's sandboxes. */
@@ -16,8 +16,10 @@ function OtherTenant({ name }: { name?: string }) {
 export const columns: Column<Sandbox>[] = [
   {
     header: 'Sandbox',
-    cell: ({ sandbox_id: id, name }) =>
-      name ? (
+    cell: (sandbox) => {
+      const id = sandbox.sandbox_id;
+      const name = containerOf(sandbox)?.name ?? sandbox.name;
+      return name ? (
         <span className="labels">
           <Id id={name} href={sandboxHref(id)} />
           <span className="muted">
@@ -26,31 +28,35 @@ export const columns: Column<Sandbox>[] = [
         </span>
       ) : (
         <Id id={id} href={sandboxHref(id)} />
-      ),
+      );
+    },
   },
   {
     header: 'State',
-    cell: ({ phase, status, reason, durable, unreachable }) => (
-      <span title={reason}>
-        <StatusBadge status={shownState({ phase, status })} /> {unreachable && <Badge tone="warn">Unreachable</Badge>}{' '}
-        {isDurable(durable) && <Badge>Durable</Badge>}
-      </span>
-    ),
+    cell: (sandbox) => {
+      const ending = containerOf(sandbox)?.ending;
+      return (
+        <span title={sandbox.reason}>
+          <StatusBadge status={shownState(sandbox)} /> {ending && <Badge>{ending}</Badge>} {sandbox.unreachable && <Badge tone="warn">Unreachable</Badge>}{' '}
+          {isDurable(sandbox.durable) && <Badge>Durable</Badge>}
+        </span>
+      );
+    },
   },
   {
     header: 'Template',
     optional: true,
-    cell: ({ template_id, tenant }) => (
+    cell: (sandbox) => (
       <span className="labels short">
-        <TemplateLink id={template_id} />
-        <OtherTenant name={tenant} />
+        {containerOf(sandbox)?.image ?? <TemplateLink id={sandbox.template_id} />}
+        <OtherTenant name={sandbox.tenant} />
       </span>
     ),
   },
   {
     header: 'Labels',
     optional: true,
-    cell: (sandbox) => (runOf(sandbox) ? <RunLink sandbox={sandbox} /> : <Labels labels={sandbox.labels} limit={2} />),
+    cell: (sandbox) => (runOf(sandbox) ? <RunLink sandbox={sandbox} /> : !containerOf(sandbox) && <Labels labels={sandbox.labels} limit={2} />),
   },
   { header: 'Created', optional: true, cell: ({ created_at }) => <RelativeTime at={created_at} /> },
   { header: 'Expires', optional: true, cell: (sandbox) => <RelativeTime at={isRunning(sandbox) ? sandbox.end_at : undefined} /> },

@@ -1,0 +1,185 @@
+package dockerapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/templates/template"
+)
+
+// parseName returns the one spelling of a name that an image can be given.
+func parseName(ref string) (string, error) {
+	name := normalize(ref)
+	if repository, tag := splitTag(name); template.CheckTags(repository, []string{tag}) != nil || repository == holdName {
+		return "", invalid("invalid reference format: %.300q", ref)
+	}
+	return name, nil
+}
+
+// requestedName returns the name in the parameters repo and tag.
+func requestedName(r request) (string, error) {
+	if r.param("tag") == "" {
+		return parseName(r.param("repo"))
+	}
+	repository, _ := splitTag(r.param("repo"))
+	return parseName(repository + ":" + r.param("tag"))
+}
+
+// tag gives an image a name.
+func (s *Server) tag(ctx context.Context, img image, name string) error {
+	repository, tag := splitTag(name)
+	_, err := retry(ctx, patience, func() (struct{}, error) {
+		return struct{}{}, s.API.TagTemplate(ctx, client.TagRequest{Name: repository, Tags: []string{tag}, TemplateID: img.TemplateID})
+	})
+	if err != nil {
+		return err
+	}
+	s.holdAs(ctx, img, name)
+	s.holds.mu.Lock()
+	defer s.holds.mu.Unlock()
+	s.holds.tagged[name] = true
+	return nil
+}
+
+func (s *Server) untag(ctx context.Context, name string) error {
+	repository, tag := splitTag(name)
+	_, err := retry(ctx, patience, func() (struct{}, error) { return struct{}{}, s.API.UntagTemplate(ctx, repository, tag) })
+	return err
+}
+
+func (s *Server) tagImage(w http.ResponseWriter, r request) error {
+	name, err := requestedName(r)
+	if err != nil {
+		return err
+	}
+	img, err := s.findImage(r.Context(), r.ref)
+	if err == nil {
+		err = s.tag(r.Context(), img, name)
+	}
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusCreated, nil)
+}
+
+// removeImage removes a name, and the image with its last one. It never deletes a template that somebody has built or named in another way.
+func (s *Server) removeImage(w http.ResponseWriter, r request) error {
+	ctx := r.Context()
+	img, err := s.findImage(ctx, r.ref)
+	if err != nil {
+		return err
+	}
+	twins, err := s.twins(ctx, img)
+	if err != nil {
+		return err
+	}
+	tags, digests := s.namesOf(twins)
+	names := []string{normalize(r.ref)}
+	s.holds.mu.Lock()
+	ownTag := s.holds.tagged[names[0]]
+	s.holds.mu.Unlock()
+	switch byID := img.hasID(r.ref); {
+	case !ownTag && img.isProtected() && (!img.IsImage || byID || !slices.Contains(img.Tags, names[0])):
+		return refuse("removing a template", "use `paddock tpl delete "+img.TemplateID+"`")
+	case byID && len(tags) > 1 && !r.flag("force"):
+		return conflict("conflict: unable to delete %s (must be forced) - image is referenced in multiple repositories", r.ref)
+	case byID || len(without(slices.Clone(tags), names[0])) == 0:
+		names = slices.Concat(tags, digests)
+	}
+	report, err := s.dropImage(ctx, twins, names, r.flag("force"))
+	if errors.Is(err, fault.TemplateInUse) {
+		return conflict("conflict: unable to remove %s (must be forced) - a container uses the image (%v)", r.ref, err)
+	}
+	if err != nil {
+		return err
+	}
+	s.holds.setName(normalize(r.ref), "")
+	return reply(w, http.StatusOK, report)
+}
+
+func (i image) isProtected() bool { return !i.IsImage || i.Alias != "" || i.Shared }
+
+// dropImage removes names from the templates of an image, and deletes those that then have none, unless another server holds
+// them. With force, a template that a container uses only loses its names.
+func (s *Server) dropImage(ctx context.Context, twins []image, names []string, force bool) (report []object, _ error) {
+	id := twins[0].id()
+	// A harness removes an image right after it has stopped a container with --rm.
+	removals, cancel := context.WithTimeout(ctx, lingerLimit)
+	defer cancel()
+	for _, c := range s.known() {
+		if c.ImageID == id {
+			_ = c.await(removals, func() bool { // the delete reports an image in use
+				return !c.phase.isLeaving() && (c.phase != used || !c.Host.AutoRemove || c.state.Running || c.state.Exits == 0)
+			})
+		}
+	}
+	held, err := s.othersHolds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	remaining := len(twins)
+	for _, img := range twins {
+		tags, digests := s.namesOf([]image{img})
+		if len(tags) == 0 {
+			tags = digests
+		}
+		unnamed := !img.isProtected() && !slices.ContainsFunc(tags, func(tag string) bool { return !slices.Contains(names, tag) })
+		if unnamed && !held[img.TemplateID] {
+			_, err := retry(ctx, patience, func() (struct{}, error) { return struct{}{}, s.API.DeleteTemplate(ctx, img.TemplateID) })
+			othersRemain := len(names) == 1 && len(twins) > 1
+			if err == nil || errors.Is(err, fault.TemplateNotFound) {
+				remaining--
+			} else if !errors.Is(err, fault.TemplateInUse) || !force && !othersRemain {
+				return nil, err
+			}
+		}
+		for _, tag := range img.ownTags() {
+			if slices.Contains(names, tag) {
+				err = cmp.Or(err, s.untag(ctx, tag))
+			}
+		}
+		if unnamed {
+			s.releaseHolds(img.TemplateID)
+		}
+	}
+	report = []object{}
+	for _, name := range names {
+		s.holds.setName(name, "")
+		report = append(report, object{"Untagged": name})
+	}
+	if remaining == 0 {
+		report = append(report, object{"Deleted": id})
+	}
+	return report, err
+}
+
+// pruneImages removes the images without a tag that no container and no other server uses.
+func (s *Server) pruneImages(w http.ResponseWriter, r request) error {
+	f, err := readFilters(r, "dangling", "label")
+	if err != nil {
+		return err
+	}
+	if !f.passes("dangling", isSet) {
+		return refuse("pruning images that have a tag, which other users may need", "remove them with `docker rmi`")
+	}
+	f["dangling"] = []string{"true"}
+	found, err := s.filterImages(r.Context(), f)
+	deleted, reclaimed := []object{}, int64(0)
+	for _, img := range found {
+		if img.isProtected() || !strings.Contains(img.ImageInfo, "://") { // One that was pulled expires by itself.
+			continue
+		}
+		report, dropErr := s.dropImage(r.Context(), []image{img.image}, nil, true)
+		deleted, reclaimed, err = append(deleted, report...), reclaimed+int64(len(report))*img.SizeBytes, cmp.Or(err, dropErr)
+	}
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, object{"ImagesDeleted": deleted, "SpaceReclaimed": reclaimed})
+}

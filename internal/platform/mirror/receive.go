@@ -1,0 +1,224 @@
+package mirror
+
+import (
+	"archive/tar"
+	"crypto/rand"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+func conflict(name string) error {
+	return fault.New(fault.StateConflict, "both sides have changed %.300q since it was last copied", name)
+}
+
+// Receive applies what the other side has sent. It stops at a file that this side has changed too, and leaves that as it is.
+func (t *Tree) Receive(r io.Reader) error {
+	for in := tar.NewReader(r); ; {
+		h, err := in.Next()
+		if err == io.EOF { //nolint:errorlint // a lost connection may wrap it, and must not pass for the end
+			return nil
+		}
+		if err == nil {
+			err = t.check(h)
+		}
+		if err != nil {
+			return err
+		}
+		if err := t.apply(h, in); err != nil {
+			return err
+		}
+	}
+}
+
+// check refuses what no Tree sends.
+func (t *Tree) check(h *tar.Header) error {
+	top, isFile := h.Name == ".", t.file != ""
+	valid := h.Name == path.Clean(h.Name) && filepath.IsLocal(h.Name) && filepath.ToSlash(h.Name) == h.Name && strings.Count(h.Name, "/") <= maxDepth && (top || !isFile)
+	switch h.Typeflag {
+	case typeAbsent:
+	case tar.TypeDir:
+		valid = valid && !isFile
+	case tar.TypeReg:
+		valid = valid && top == isFile
+	case tar.TypeSymlink:
+		valid = valid && !top && staysInside(h.Name, h.Linkname)
+	default:
+		valid = false
+	}
+	for key := range h.PAXRecords { // A sparse entry could be far larger than its archive.
+		valid = valid && !strings.HasPrefix(key, "GNU.sparse.")
+	}
+	if !valid {
+		return fault.New(fault.ArchiveRefused, "the other side has sent the unexpected entry %.300q", h.Name)
+	}
+	return nil
+}
+
+func (t *Tree) apply(h *tar.Header, content io.Reader) error {
+	name, old := h.Name, t.nodes[h.Name]
+	if slices.ContainsFunc(t.o.Ignore, func(other string) bool { return name == other || strings.HasPrefix(name, other+"/") }) {
+		return nil
+	}
+	if h.Typeflag == typeAbsent {
+		if h.Linkname != "" {
+			t.skip(name, h.Linkname)
+		}
+		if name == "." {
+			return nil // As a mount point, it cannot be removed.
+		}
+		return t.remove(name)
+	}
+	if err := t.checkParent(name); err != nil {
+		return err
+	}
+	now, err := t.root.Lstat(t.local(name))
+	switch {
+	case err != nil && !isMissing(err):
+		return err
+	case err == nil && now.IsDir() && h.Typeflag == tar.TypeDir:
+		return t.putDir(h)
+	case t.o.Follower || old == nil && (err != nil || t.file != ""):
+	case old == nil || err != nil || !same(old.info, now):
+		return conflict(name)
+	}
+	// A file's other names may be outside the directory.
+	if err == nil && now.Mode().IsRegular() && h.Typeflag == tar.TypeReg && (t.file != "" || h.PAXRecords[recordInPlace] != "" && !hasOtherNames(now)) {
+		if f, err := t.root.OpenFile(t.local(name), os.O_WRONLY|syscall.O_NONBLOCK, 0); err == nil { // It may be read-only, or a running program.
+			return t.putFile(h, content, f, t.local(name))
+		}
+	}
+	if err == nil && (h.Typeflag != tar.TypeReg || now.IsDir()) {
+		if err := t.remove(name); err != nil {
+			return err
+		}
+	}
+	return t.create(h, content)
+}
+
+// checkParent verifies that the directories above an entry are those that both sides know, and not links.
+func (t *Tree) checkParent(name string) error {
+	if name == "." {
+		return nil
+	}
+	dir := path.Dir(name)
+	parent := t.nodes[dir]
+	if parent == nil || parent.children == nil {
+		return conflict(dir)
+	}
+	if t.o.Follower {
+		return t.root.MkdirAll(dir, 0o755)
+	}
+	if now, err := t.root.Lstat(dir); err != nil || !now.IsDir() {
+		return conflict(dir)
+	}
+	return nil
+}
+
+// remove deletes an entry with everything below it, unless this side has changed any of that.
+func (t *Tree) remove(name string) error {
+	if t.o.Follower {
+		t.forget(name, false)
+		return t.root.RemoveAll(name)
+	}
+	n := t.nodes[name]
+	if n == nil {
+		return nil
+	}
+	switch now, err := t.root.Lstat(name); {
+	case isMissing(err):
+		t.forget(name, false)
+		return nil
+	case err != nil:
+		return err
+	case !same(n.info, now):
+		return conflict(name)
+	}
+	for child := range n.children {
+		if err := t.remove(child); err != nil {
+			return err
+		}
+	}
+	err := t.root.Remove(name)
+	if errors.Is(err, fs.ErrExist) { // It has a new entry.
+		return conflict(name)
+	}
+	if err == nil {
+		t.forget(name, false)
+	}
+	return err
+}
+
+// create makes an entry. A file replaces an older one only when it is complete.
+func (t *Tree) create(h *tar.Header, content io.Reader) error {
+	switch h.Typeflag {
+	case tar.TypeDir:
+		if err := t.root.Mkdir(h.Name, 0o700); err != nil {
+			return err
+		}
+		return t.putDir(h)
+	case tar.TypeSymlink:
+		if err := t.root.Symlink(h.Linkname, h.Name); err != nil {
+			return err
+		}
+		return t.adopt(h, &node{link: h.Linkname})
+	}
+	part := path.Join(path.Dir(t.local(h.Name)), ".paddock-"+rand.Text()[:12])
+	f, err := t.root.OpenFile(part, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	if err = t.putFile(h, content, f, part); err != nil {
+		_ = t.root.Remove(part) // the first error matters more
+	}
+	return err
+}
+
+// putDir leaves the owner able to use a directory, because later copies need that.
+func (t *Tree) putDir(h *tar.Header) error {
+	_ = t.root.Chmod(h.Name, h.FileInfo().Mode().Perm()|0o700) // Another user may own it.
+	return t.adopt(h, &node{children: map[string]bool{}})
+}
+
+// adopt sets the owner of a directory or a link, and remembers it.
+func (t *Tree) adopt(h *tar.Header, n *node) (err error) {
+	_ = t.root.Lchown(h.Name, h.Uid, h.Gid) // Only root may give a file away.
+	if n.info, err = t.root.Lstat(h.Name); err != nil {
+		return err
+	}
+	return t.remember(h.Name, n, false)
+}
+
+// putFile writes an entry to f, which has the name at, and closes f. It does not truncate f first, so a log only ever grows.
+func (t *Tree) putFile(h *tar.Header, content io.Reader, f *os.File, at string) error {
+	_, err := io.Copy(f, content)
+	if err == nil {
+		err = f.Truncate(h.Size)
+	}
+	// Only root may give a file away, and only a file's owner may change its mode and time.
+	_ = f.Chown(h.Uid, h.Gid)
+	_ = f.Chmod(h.FileInfo().Mode().Perm())
+	_ = t.root.Chtimes(at, time.Time{}, h.ModTime)
+	written, statErr := f.Stat()
+	name := t.local(h.Name)
+	if err = errors.Join(err, statErr, f.Close()); err == nil && at != name {
+		err = t.root.Rename(at, name)
+	}
+	if statErr != nil || err != nil && at != name {
+		return err
+	}
+	// The rename has changed the file's status. If a program has written to it since, the next scan must find that.
+	if now, err := t.root.Lstat(name); err == nil && now.Size() == written.Size() && now.ModTime().Equal(written.ModTime()) {
+		written = now
+	}
+	return errors.Join(err, t.remember(h.Name, &node{info: written}, false))
+}
