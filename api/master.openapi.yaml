@@ -5290,6 +5290,14 @@ components:
         whole_context:
           description: Declares that `context` has all files, and not only those that the `dockerfile` names. The ONBUILD triggers of a base image may read it only then.
           type: boolean
+        as_image:
+          description: Gives a template like that of a converted image. It keeps LABEL, STOPSIGNAL and HEALTHCHECK for clients, and has no probe.
+          type: boolean
+        labels:
+          description: "With `as_image`: added to those of the image."
+          type: object
+          additionalProperties:
+            type: string
         from:
           description: The base, as after FROM.
           type: string
@@ -5565,6 +5573,20 @@ components:
         - requestID
         - ret
         - data
+    CommitImage:
+      description: Describes the image that a commit makes.
+      type: object
+      properties:
+        config:
+          description: The object "config" of an OCI image's configuration, in JSON.
+          type: string
+        exclude:
+          description: Absolute paths that are left out, with all that is below them.
+          type: array
+          items:
+            type: string
+      required:
+        - config
     CommitRequest:
       description: Builds a template from the files of a sandbox or a snapshot. Exactly one of `sandbox_id` and `snapshot_id` must be set.
       type: object
@@ -5581,6 +5603,9 @@ components:
         alias:
           description: A name for the template, which moves from any other template when this one is ready.
           type: string
+        image:
+          description: Replaces the configuration of the source's image, and the start command, variables, directory and probe of its template.
+          $ref: "#/components/schemas/CommitImage"
     CompatActionAnswer:
       description: The result of a CompatRequest.
       type: object
@@ -5770,6 +5795,18 @@ components:
         no_start:
           description: Runs neither the start command nor the template's readiness probe. It excludes `command` and `args`.
           type: boolean
+        hostname:
+          description: Has up to 64 letters, digits, dots, hyphens and underscores. By default it is the sandbox's ID. Copies do not inherit it.
+          type: string
+        tmpfs:
+          description: Mounts empty file systems, whose files count as memory, at up to 32 paths. Each value has Docker's options, such as "size=64m,exec".
+          type: object
+          additionalProperties:
+            type: string
+        max_processes:
+          description: Limits the number of processes, or is 0. Except under gVisor, threads count too.
+          type: integer
+          format: int64
         working_dir:
           description: Replaces the template's working directory.
           type: string
@@ -6966,6 +7003,9 @@ components:
         build:
           description: Set by the server for a BuildRequest; rejected in a request.
           $ref: "#/components/schemas/BuildSpec"
+        commit:
+          description: Set by the server for a CommitRequest; rejected in a request.
+          $ref: "#/components/schemas/CommitImage"
       required:
         - source_image_ref
     GCAnswer:
@@ -8051,6 +8091,14 @@ components:
         health_check:
           description: Docker's Healthcheck object in JSON, if the image has a check.
           type: string
+        stop_signal:
+          description: The image's STOPSIGNAL.
+          type: string
+        labels:
+          description: The image's labels.
+          type: object
+          additionalProperties:
+            type: string
     Incident:
       description: Something that Paddock or its surroundings did to a sandbox, once or several times.
       type: object
@@ -10435,6 +10483,11 @@ components:
         e2b:
           description: The E2B options of its create; set only when one sandbox is inspected.
           $ref: "#/components/schemas/E2BOptions"
+        annotations:
+          description: Those of its create; set only when one sandbox is inspected with its tokens.
+          type: object
+          additionalProperties:
+            type: string
         durable:
           description: Describes its copy in the object store. It is absent if there is none.
           $ref: "#/components/schemas/Durability"
@@ -11692,7 +11745,7 @@ components:
       type: object
       properties:
         name:
-          description: The part before the colon, in the form of an alias.
+          description: The part before the colon, such as app or registry.example/team/app.
           type: string
         tags:
           description: Up to 100 tags.
@@ -11769,6 +11822,18 @@ components:
             $ref: "#/components/schemas/Replica"
         create_request:
           description: Its stored settings; only with include_request.
+        size_bytes:
+          description: The size of its artifact.
+          type: integer
+          format: int64
+        tags:
+          description: The NAME:TAG references that the caller's tenant has given to it.
+          type: array
+          items:
+            type: string
+        is_image:
+          description: "Set if it stands for a container image, and has no start command or probe of its own: it was built for a pull or a create from an image, with `BuildSpec.as_image`, or with `CommitRequest.image`."
+          type: boolean
         requested_alias:
           description: The alias that a running or failed build has asked for. A template gets its alias only when it is ready.
           type: string
@@ -11856,6 +11921,18 @@ components:
             $ref: "#/components/schemas/Replica"
         create_request:
           description: Its stored settings; only with include_request.
+        size_bytes:
+          description: The size of its artifact.
+          type: integer
+          format: int64
+        tags:
+          description: The NAME:TAG references that the caller's tenant has given to it.
+          type: array
+          items:
+            type: string
+        is_image:
+          description: "Set if it stands for a container image, and has no start command or probe of its own: it was built for a pull or a create from an image, with `BuildSpec.as_image`, or with `CommitRequest.image`."
+          type: boolean
         requested_alias:
           description: The alias that a running or failed build has asked for. A template gets its alias only when it is ready.
           type: string
@@ -12099,8 +12176,16 @@ components:
         devcontainer_metadata:
           description: The label devcontainer.metadata.
           type: string
+        labels:
+          description: The image's labels, unless a build without `BuildSpec.as_image` made it.
+          type: object
+          additionalProperties:
+            type: string
+        stop_signal:
+          description: Its STOPSIGNAL, with the same exception.
+          type: string
         health_check:
-          description: The HEALTHCHECK of a converted image, which sandboxes do not run. That of a Dockerfile becomes the template's probe instead.
+          description: The HEALTHCHECK of a converted image, which sandboxes do not run. That of a Dockerfile becomes the template's probe instead, except with `BuildSpec.as_image`.
           $ref: "#/components/schemas/HealthCheck"
     TemplateListAnswer:
       description: Contains a page of templates, newest first, followed by those whose build is in progress or has failed.

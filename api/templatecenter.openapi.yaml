@@ -531,6 +531,14 @@ components:
         whole_context:
           description: Declares that `context` has all files, and not only those that the `dockerfile` names. The ONBUILD triggers of a base image may read it only then.
           type: boolean
+        as_image:
+          description: Gives a template like that of a converted image. It keeps LABEL, STOPSIGNAL and HEALTHCHECK for clients, and has no probe.
+          type: boolean
+        labels:
+          description: "With `as_image`: added to those of the image."
+          type: object
+          additionalProperties:
+            type: string
         from:
           description: The base, as after FROM.
           type: string
@@ -613,6 +621,20 @@ components:
         microvm_only:
           description: The same for the microvm driver. At most one of the two may be set.
           type: boolean
+    CommitImage:
+      description: Describes the image that a commit makes.
+      type: object
+      properties:
+        config:
+          description: The object "config" of an OCI image's configuration, in JSON.
+          type: string
+        exclude:
+          description: Absolute paths that are left out, with all that is below them.
+          type: array
+          items:
+            type: string
+      required:
+        - config
     CompatActionAnswer:
       description: The result of a CompatRequest.
       type: object
@@ -980,6 +1002,9 @@ components:
         build:
           description: Set by the server for a BuildRequest; rejected in a request.
           $ref: "#/components/schemas/BuildSpec"
+        commit:
+          description: Set by the server for a CommitRequest; rejected in a request.
+          $ref: "#/components/schemas/CommitImage"
       required:
         - source_image_ref
     GPUSpec:

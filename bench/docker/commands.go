@@ -3,8 +3,11 @@ package main
 import (
 	_ "embed"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"strings"
 	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -28,6 +31,7 @@ type engines struct {
 	cluster         *cluster.Cluster
 	docker, paddock *dockerrig.Daemon
 	image           string
+	shared          string // a directory that both can mount
 }
 
 func startEngines(tb cluster.TB, o options) *engines {
@@ -35,7 +39,8 @@ func startEngines(tb cluster.TB, o options) *engines {
 	c := cluster.Start(tb, cluster.Options{Defaults: true, Env: []string{
 		"PADDOCK_DRIVERS=runsc,oci", "PADDOCK_CPU_OVERCOMMIT=20", "PADDOCK_MEM_OVERCOMMIT=2", fmt.Sprint("PADDOCK_MAX_SANDBOXES=", o.containers+256),
 	}})
-	e := &engines{o, tb, c, dockerrig.Engine(tb), dockerrig.Serve(tb, c), c.Registry + "/busybox:latest"}
+	shared := tb.TempDir()
+	e := &engines{o, tb, c, dockerrig.EngineWithCompose(tb, shared), dockerrig.Serve(tb, c), c.Registry + "/busybox:latest", shared}
 	dockerrig.PushBusybox(tb, e.image, v1.Config{})
 	e.docker.Must("pull", e.image)
 	e.paddock.Must("pull", e.image)
@@ -49,23 +54,55 @@ func versus(name, what string, paddock, docker []time.Duration) bench.Figure {
 	}
 }
 
-// run times `docker run --rm` on the two engines in turn.
-func (e *engines) run() []bench.Figure {
+// inTurn times a command of the CLI on the two engines in turn. Each time, it must print text that ends with want.
+func (e *engines) inTurn(name, what, want string, args ...string) []bench.Figure {
 	times := map[*dockerrig.Daemon][]time.Duration{}
 	for round := range e.runs + 1 { // the first warms up and is not counted
 		for _, d := range []*dockerrig.Daemon{e.paddock, e.docker} {
 			time.Sleep(300 * time.Millisecond) // Neither engine pays for the other's cleanup in the background.
-			start := time.Now()
-			out := d.Must("run", "--rm", e.image, "echo", "hello")
+			cmd, start := d.Docker(args...), time.Now()
+			cmd.Env = append(cmd.Env, "DOCKER_BUILDKIT=0")
+			out, err := cmd.Output()
 			if round > 0 {
 				times[d] = append(times[d], time.Since(start))
 			}
-			if out != "hello\n" {
-				e.tb.Fatalf("%s printed %q", d.Host, out)
+			if err != nil || !strings.HasSuffix(string(out), want) {
+				e.tb.Fatalf("%s printed %q: %v", d.Host, out, err)
 			}
 		}
 	}
-	return []bench.Figure{versus("docker.run_vs_engine", "docker run --rm of echo", times[e.paddock], times[e.docker])}
+	return []bench.Figure{versus(name, what, times[e.paddock], times[e.docker])}
+}
+
+func (e *engines) run() []bench.Figure {
+	return e.inTurn("docker.run_vs_engine", "docker run --rm of echo", "hello\n", "run", "--rm", e.image, "echo", "hello")
+}
+
+// writeFiles makes a directory of small files, with a hundred in each subdirectory.
+func (e *engines) writeFiles(name string, count int) string {
+	dir := filepath.Join(e.shared, name)
+	for n := range count {
+		file := filepath.Join(dir, fmt.Sprint(n/100), fmt.Sprint(n))
+		e.cluster.Check(errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(file), 0o644)))
+	}
+	return dir
+}
+
+// build times an unchanged Dockerfile. Both engines get the calls of the classic builder.
+func (e *engines) build() []bench.Figure {
+	dir := e.writeFiles("context", 100)
+	dockerfile := "FROM " + e.image + "\nENV A=1\nWORKDIR /app\nRUN seq 1000 >numbers\nCOPY . .\nRUN ls >list\n"
+	e.cluster.Check(os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(dockerfile), 0o644))
+	return e.inTurn("docker.cached_build_vs_engine", "docker build of an unchanged Dockerfile with 100 files", "app:latest\n", "build", "-t", "app", dir)
+}
+
+func (e *engines) bind() []bench.Figure {
+	dir := e.writeFiles("mounted", 10_000)
+	for _, d := range []*dockerrig.Daemon{e.paddock, e.docker} {
+		d.Must("run", "-d", "--name", "bound", "-v", dir+":/work", e.image, "sleep", "1d")
+		defer d.Must("rm", "--force", "bound")
+	}
+	return e.inTurn("docker.bind_exec_vs_engine", "docker exec of cat, with 10,000 unchanged files mounted", "/99/9999", "exec", "bound", "cat", "/work/99/9999")
 }
 
 // exec times docker-py's exec_run on the two engines in turn.

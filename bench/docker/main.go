@@ -24,7 +24,7 @@ func run(ctx context.Context) error {
 	var o options
 	flags := flag.NewFlagSet("docker", flag.ExitOnError) // the default set gets the flags of package testing
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
-	only := flags.String("only", "", "measure only one of: run, exec, harness or client")
+	only := flags.String("only", "", "measure only one of: run, exec, build, bind, harness or client")
 	flags.IntVar(&o.runs, "n", 21, "containers to run on each engine")
 	flags.IntVar(&o.execs, "execs", 101, "commands to execute on each engine")
 	flags.IntVar(&o.instances, "instances", 20, "instances of SWE-bench")
@@ -33,9 +33,9 @@ func run(ctx context.Context) error {
 	if min(o.runs, o.execs, o.instances, o.containers) < 1 {
 		return errors.New("-n, -execs, -instances and -containers must be positive")
 	}
-	groups := []group{{"run", (*engines).run}, {"exec", (*engines).exec}, {"harness", (*engines).harness}, {"client", (*engines).client}}
+	groups := []group{{"run", (*engines).run}, {"exec", (*engines).exec}, {"build", (*engines).build}, {"bind", (*engines).bind}, {"harness", (*engines).harness}, {"client", (*engines).client}}
 	if groups = slices.DeleteFunc(groups, func(g group) bool { return *only != "" && g.name != *only }); len(groups) == 0 {
-		return errors.New("-only must be run, exec, harness or client")
+		return errors.New("-only must be run, exec, build, bind, harness or client")
 	}
 	if err := bench.Isolate(); err != nil {
 		return fmt.Errorf("enter a network namespace: %w", err)

@@ -61,6 +61,7 @@ var plainOptions = []option{
 	{oneIn: 4, apply: func(_ *world, d *draft) {
 		c := d.container()
 		c.Name, c.WorkingDir, c.Envs, c.RLimit = "main", "/tmp", []client.KeyValue{{Key: "B", Value: "2"}}, &client.RLimit{NoFile: 4096}
+		c.Hostname, c.Tmpfs, c.MaxProcesses = "my_box", map[string]string{"/scratch": "size=1m"}, 500
 		c.Resources.DefaultCPU, c.Resources.DefaultMem, c.Resources.DefaultDisk = true, true, true
 		c.Resources.Shm, c.Resources.Limit = "16Mi", &client.ResourceLimit{CPU: c.Resources.CPU, Mem: c.Resources.Mem}
 		c.DNS = &client.DNSConfig{Searches: []string{"example.test"}, Options: []string{"ndots:2"}}

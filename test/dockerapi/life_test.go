@@ -71,7 +71,7 @@ func testStaleSocket(t *testing.T, w world) {
 	testkit.Must(t, err)
 	defer os.RemoveAll(dir)
 	first := start(t, w.Command("docker", "--socket", dir+"/s"))
-	w.shell(t, "true", "--socket", dir+"/s").want(t, 1, "", "create the socket")
+	w.shell(t, "true", "--socket", dir+"/s").want(t, 2, "", "create the socket")
 	testkit.Must(t, first.Process.Kill())
 	first.finish(t)
 	w.shell(t, "docker ps -q -f name=none", "--socket", dir+"/s").want(t, 0, "")
@@ -88,8 +88,8 @@ func testStoppedContainer(t *testing.T, w world) {
 	for name, option := range map[string]string{"stopped": "--init", "frozen": "--read-only"} {
 		d.Must("run", "-d", "--name", name, option, w.image, "sh", "-c", "echo run >>/tmp/runs; wc -l </tmp/runs; exit 3")
 	}
-	watcher.Must("ps", "-a")
 	before := w.awaitPause(t, "stopped")
+	watcher.Must("ps", "-a")
 	w.awaitPause(t, "frozen")
 	if list := w.Must("sandbox", "list"); !strings.Contains(list, "container stopped of "+w.image+" has exited (3)") || before.EndAt == "" {
 		t.Errorf("it expires at %q, and the list has:\n%s", before.EndAt, list)
@@ -137,11 +137,21 @@ func testWatcherRemovesNothing(t *testing.T, w world) {
 func testImageInUse(t *testing.T, w world) {
 	job := start(t, dockerrig.Wrap(t, w.Cluster, small, "sh", "-ec", `docker pull -q "$0" >/dev/null; echo "FROM $0" | docker build -q -t shared - 2>/dev/null
 		read -r removed
-		docker run --rm --pull never --entrypoint echo "$0" pulled; docker run --rm --entrypoint echo shared built`, w.entry))
+		docker run --rm --pull never --entrypoint echo "$0" pulled; docker run --rm --entrypoint echo shared built
+		echo FROM shared | docker build -q - >/dev/null 2>&1
+		echo "FROM $0" | docker build -q -t own - >/dev/null 2>&1; echo tagged; read -r retagged; docker run --rm --entrypoint id own -un`, w.entry))
 	w.shell(t, `docker rmi shared `+w.entry+` >/dev/null; docker images -q shared; docker images -q `+w.entry).want(t, 0, "")
 	_, err := io.WriteString(job.input, "\n")
 	testkit.Must(t, err)
-	if out, status := job.finish(t); out != "pulled\nbuilt\n" || status != 0 {
+	for _, want := range []string{"pulled\n", "built\n", "tagged\n"} {
+		if line, _ := job.output.ReadString('\n'); line != want {
+			t.Errorf("got %q, want %q", line, want)
+		}
+	}
+	w.shell(t, `docker pull -q "$0" >/dev/null; docker tag "$0" own`).want(t, 0, "")
+	_, err = io.WriteString(job.input, "\n")
+	testkit.Must(t, err)
+	if out, status := job.finish(t); out != "ann\n" || status != 0 {
 		t.Errorf("status %d, output %q, errors:\n%s", status, out, job.stderr)
 	}
 }
@@ -150,7 +160,7 @@ func testMountConflict(t *testing.T, w world) {
 	w.shell(t, `mkdir d; ln -s /etc d/away; docker run -d --name both -v "$PWD/d:/d" "$0" sh -c 'while :; do echo theirs >/d/file; done' >/dev/null
 		while docker exec both true 2>/dev/null; do echo mine >d/file; done; docker rm both`).
 		want(t, 125, "both\n", `both sides have changed "file"`, `"/d/away" is not copied`)
-	w.shell(t, `mkdir d; echo kept >d/file; docker run --rm -v "$PWD/d:/d" "$0" mv /d /moved; cat d/file`).want(t, 125, "kept\n", "moved the mount point")
+	w.shell(t, `mkdir d; echo kept >d/file; docker run --name mover -v "$PWD/d:/d" "$0" mv /d /moved; docker rm mover >/dev/null; cat d/file`).want(t, 125, "kept\n", "moved the mount point")
 }
 
 // After a crash the sandbox has older files, which must not come back.

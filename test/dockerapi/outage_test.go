@@ -146,13 +146,13 @@ func testExecDuringExit(t *testing.T, w world) {
 	d.Must("rm", "--force", "ending")
 }
 
-// A log whose container is removed while a slow client reads it must not end as if it were complete.
+// A log whose container is removed while a slow client reads it arrives whole.
 func testRemovalDuringRead(t *testing.T, w world) {
 	d := dockerrig.Serve(t, w.Cluster, small...)
 	d.Must("run", "--name", "chatty", w.image, "sh", "-c", "echo began; dd if=/dev/zero bs=1M count=6 2>/dev/null")
 	reader := start(t, d.Docker("logs", "chatty"))
 	d.Must("rm", "chatty")
-	if out, status := reader.finish(t); status == 0 || !strings.Contains(reader.stderr.String(), "removed before all of its output was read") {
+	if out, status := reader.finish(t); status != 0 || len(out) != 6<<20 {
 		t.Errorf("status %d after %d bytes: %s", status, len(out), reader.stderr)
 	}
 }

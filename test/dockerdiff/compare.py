@@ -1,6 +1,6 @@
 """Makes the same random calls on Docker and on Paddock, and reports the first differences of each sequence.
 
-usage: compare.py REGISTRY DOCKER-HOST PADDOCK-HOST FIRST-SEED SEQUENCES
+usage: compare.py REGISTRY DOCKER-HOST PADDOCK-HOST FIRST-SEED SEQUENCES DRIVER
 """
 
 import sys
@@ -29,8 +29,8 @@ def final_files(name: str) -> Step:
     return python(f"get_archive({name!r}, '/work')", lambda d: entries(b"".join(d.api.get_archive(name, "/work")[0])))
 
 
-def run_sequence(seed: int, registry: str, docker: Daemon, paddock: Daemon, counts: Counter[str]) -> bool:
-    steps, history, differences = Steps(seed, registry, docker), [], []
+def run_sequence(seed: int, registry: str, docker: Daemon, paddock: Daemon, counts: Counter[str], driver: str) -> bool:
+    steps, history, differences = Steps(seed, registry, docker, shields=driver == "runsc"), [], []
     for daemon in (docker, paddock):
         daemon.remove_all()
         for image in steps.images:
@@ -56,11 +56,11 @@ def run_sequence(seed: int, registry: str, docker: Daemon, paddock: Daemon, coun
     return not differences
 
 
-def main(registry: str, docker_host: str, paddock_host: str, first_seed: int, sequences: int) -> None:
+def main(registry: str, docker_host: str, paddock_host: str, first_seed: int, sequences: int, driver: str) -> None:
     read_headers_exactly(docker_host)
     docker, paddock = Daemon(docker_host), Daemon(paddock_host)
     counts: Counter[str] = Counter()
-    equal = [run_sequence(seed, registry, docker, paddock, counts) for seed in range(first_seed, first_seed + sequences)]
+    equal = [run_sequence(seed, registry, docker, paddock, counts, driver) for seed in range(first_seed, first_seed + sequences)]
     for daemon in (docker, paddock):
         daemon.remove_all()
     print(f"{sum(equal)} of {sequences} sequences from the seed {first_seed} are equal. Their {counts.total()} steps: {dict(counts.most_common())}")
@@ -68,4 +68,4 @@ def main(registry: str, docker_host: str, paddock_host: str, first_seed: int, se
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4]), int(sys.argv[5]))
+    main(sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4]), int(sys.argv[5]), sys.argv[6])

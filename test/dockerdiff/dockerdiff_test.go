@@ -55,7 +55,7 @@ func TestSameAsDocker(t *testing.T) {
 	for i, driver := range []string{"runsc", "oci"} {
 		t.Run(driver, func(t *testing.T) {
 			first := seed + uint64(i)*sequences
-			run(t, engine.Python("compare.py", registry, engine.Host, servePaddock(t, driver).Host, fmt.Sprint(first), fmt.Sprint(sequences)))
+			run(t, engine.Python("compare.py", registry, engine.Host, servePaddock(t, driver).Host, fmt.Sprint(first), fmt.Sprint(sequences), driver))
 		})
 	}
 }

@@ -21,7 +21,7 @@ PATHS = ["/work", "/work/", "/work/.", "/work/a", "/work/dir", "/work/dir/b", "/
 DESCRIBE = 'echo "$A|$B|$VIA|$HOME|$PATH|$PWD"; id -u; id -g; id -G; umask'
 
 # The main processes, by the label "kind". Daemon.settle waits for the file /tmp/ready. Each says what SIGTERM does to
-# it, because the default differs on purpose: Paddock always runs an init, like `docker run --init`.
+# it, because the default differs on purpose: under Paddock, `docker stop` ends a program that has no handler.
 MAIN = {
     "short": lambda rng: ["sh", "-c", f"{DESCRIBE}; echo ran >>/work/runs; seq {rng.choice([0, 3, 5000])}; exit {rng.choice([0, 0, 7])}"],
     "sleeper": lambda rng: ["sh", "-c", "trap '' TERM; : >/tmp/ready; exec sleep 3600"],
@@ -59,7 +59,8 @@ def summary(found: dict[str, Any]) -> object:
 
 
 class Steps:
-    def __init__(self, seed: int, registry: str, reference: Daemon) -> None:
+    def __init__(self, seed: int, registry: str, reference: Daemon, shields: bool) -> None:
+        self.shields = shields  # the driver protects the main process from signals, as Docker does
         self.rng = random.Random(seed)
         self.registry = registry
         self.images = [f"{registry}/plain:1", f"{registry}/team/configured"]
@@ -81,6 +82,7 @@ class Steps:
             **dict.fromkeys([self.run, self.copy_in, self.copy_out], 3),
             **dict.fromkeys([self.logs, self.inspect, self.remove], 2),
             **dict.fromkeys([self.stop, self.kill, self.pause, self.list_containers, self.image], 1),
+            **dict.fromkeys([self.large_output, self.signal_from_inside, self.leave, self.restart], 1),
         }
         return self.rng.choices(list(weights), list(weights.values()))[0]()
 
@@ -118,9 +120,9 @@ class Steps:
             flags += ["--platform", options["platform"]]
         return flags, options
 
-    def script(self) -> list[str]:
+    def script(self, missing: list[str]) -> list[str]:
         if self.chance(0.08):
-            return self.rng.choice([["no-such-program"], ["/etc/passwd"], ["printf", "%s|", "", "two words", "é", "$HOME", "*"]])
+            return self.rng.choice([missing, ["/etc/passwd"], ["printf", "%s|", "", "two words", "é", "$HOME", "*"]])
         parts = [
             DESCRIBE,
             f"seq {self.rng.choice([1, 2000, 60000])}",
@@ -169,7 +171,7 @@ class Steps:
 
     def run(self) -> Step:
         """Runs a container in the foreground, and removes it."""
-        image, command = self.rng.choice(self.images), self.script() if self.chance(0.85) else []
+        image, command = self.rng.choice(self.images), self.script(["no-such-program"]) if self.chance(0.85) else []
         flags, options = self.container_options()
         if not command and "entrypoint" in options:  # `env` would print the container's host name.
             command = ["true"]
@@ -204,6 +206,33 @@ class Steps:
         seconds = 60 if self.kind == "graceful" else self.rng.choice([0, 1])
         return self.changing(cli("stop", f"--time={seconds}", self.name) if self.with_cli else api("stop", self.name, timeout=seconds))
 
+    def restart(self) -> Step:
+        """Only stopped containers, because Daemon.settle would take the last run's mark for that of the next."""
+        return self.changing(cli("restart", "--time=0", self.name)) if self.kind == "short" and self.status == "exited" else self.inspect()
+
+    def large_output(self) -> Step:
+        """docker-py reads the log only after the container's removal."""
+        image, size = self.rng.choice(self.images), self.rng.choice([300_000, 2_000_000, 9_000_000])
+        command = ["sh", "-c", f"yes {'x' * 99} | head -c {size}"]
+        return python(f"containers.run({image!r}, {command}, remove=True)", lambda d: comparable(d.client.containers.run(image, command, remove=True)))
+
+    def signal_from_inside(self) -> Step:
+        if not self.shields:
+            return self.inspect()
+        signal = self.rng.choice(["TERM", "KILL", "HUP", "STOP"])
+        return cli("run", "--rm", self.images[0], "sh", "-c", f"sh -c 'kill -{signal} $PPID'; kill -{signal} $$; echo survived; exit 4")
+
+    def leave(self) -> Step:
+        """A client starts a command and leaves without reading, and the command still runs to its end."""
+        name, done = self.name, f"/tmp/left-{self.rng.randrange(10**9)}"
+
+        def call(d: Daemon) -> object:
+            started = d.api.exec_create(name, ["sh", "-c", f"sleep 0.2; : >{done}"], user="root")
+            d.api.exec_start(started, socket=True).close()
+            return d.cli("exec", name, "sh", "-c", f"until [ -e {done} ]; do sleep 0.05; done")
+
+        return python(f"exec_start in {name!r}, whose client leaves", call)
+
     def kill(self) -> Step:
         signal = "KILL" if self.status in ("paused", "absent") else self.rng.choice(["KILL", "9", "SIGTERM", "NOSUCH"])
         ending = signal in ("KILL", "9") or (signal, self.kind) == ("SIGTERM", "graceful")
@@ -226,7 +255,8 @@ class Steps:
         return cli("wait", name) if self.with_cli else python(f"wait({name!r})", lambda d: d.api.wait(name)["StatusCode"])
 
     def execute(self) -> Step:
-        name, command, tty = self.name, self.script(), self.chance(0.15)
+        # Docker 26 gives the exec of a missing program the status 126, where later releases and Paddock give 127.
+        name, command, tty = self.name, self.script(["env", "no-such-program"]), self.chance(0.15)
         flags, options = self.process_options(["/work", "/tmp", "/work", "/absent"])
         if self.chance(0.05):
             command = ["sh", "-c", f"echo dying; kill -{self.rng.choice(['KILL', 'TERM'])} $$"]
@@ -276,7 +306,8 @@ class Steps:
     def archive(self) -> bytes:
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tar:
-            for name in sorted(self.rng.sample(["a", "dir", "dir/b", "link", "with space é", "deep/" + "x" * 120], self.rng.randint(1, 4))):
+            names = ["a", "dir", "dir/b", "link", "with space é", "deep/" + "x" * 120, "/absolute", "./dir/../c"]
+            for name in sorted(self.rng.sample(names, self.rng.randint(1, 4))):
                 entry, data = tarfile.TarInfo(name), b""
                 entry.uid, entry.gid = self.rng.choice([(0, 0), (1000, 50), (4242, 4343)])
                 entry.mtime, entry.mode = self.rng.randrange(10**9, 14 * 10**8), self.rng.choice([0o644, 0o755, 0o600, 0o777])
@@ -288,7 +319,8 @@ class Steps:
                     data = self.rng.randbytes(self.rng.choice([0, 20, 200_000]))
                     entry.size = len(data)
                 tar.addfile(entry, io.BytesIO(data))
-        return buffer.getvalue()
+            size = buffer.tell()
+        return buffer.getvalue()[: size if self.chance(0.2) else None]  # Docker does not need the trailer.
 
     def copy_in(self) -> Step:
         path, archive = self.rng.choice(["/work", "/work", "/work", "/work/dir", "/etc/passwd", "/absent"]), self.archive()

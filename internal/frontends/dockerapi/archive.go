@@ -1,6 +1,7 @@
 package dockerapi
 
 import (
+	"archive/tar"
 	"bufio"
 	"bytes"
 	"cmp"
@@ -129,7 +130,7 @@ func (c *container) serveUpload(w http.ResponseWriter, r request) error {
 	if r.param("path") == "" {
 		return invalid("bad parameter: path cannot be empty")
 	}
-	if err := cmp.Or(c.checkUpload(r.param("path")), c.syncMounts(false)); err != nil {
+	if err := cmp.Or(c.checkUpload(r.param("path"), &archive), c.syncMounts(false)); err != nil {
 		return err
 	}
 	q := pathQuery(r)
@@ -171,6 +172,22 @@ func spoolArchive(to *spool, body io.Reader) (err error) {
 		return invalid("read the archive: %v", err)
 	}
 	return nil
+}
+
+// each calls visit for every entry of the archive in a spool.
+func (s *spool) each(visit func(h *tar.Header, content io.Reader) error) error {
+	for in := tar.NewReader(s.from(0)); ; {
+		h, err := in.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return invalid("read the archive: %v", err)
+		}
+		if err := visit(h, in); err != nil {
+			return err
+		}
+	}
 }
 
 const tarBlock = 512 // bytes

@@ -93,16 +93,11 @@ func (s *Server) buildImage(w http.ResponseWriter, r request) error {
 	req, names, err := s.readBuild(r)
 	var img image
 	if err == nil {
-		img, err = s.build(r, req, func(line string) {
+		img, err = s.build(r, req, names, func(line string) {
 			if !r.flag("q") {
 				out.send(object{"stream": line + "\n"})
 			}
 		})
-	}
-	for _, name := range names {
-		if err == nil {
-			err = s.tag(r.Context(), img, name)
-		}
 	}
 	if err != nil {
 		if s.blameJob(r, "(build of "+cmp.Or(strings.Join(names, ", "), "an image")+")", err); out.begun {
@@ -131,7 +126,7 @@ func (s *Server) blameJob(r request, name string, err error) {
 }
 
 // build completes a request from the body of the call, and runs it.
-func (s *Server) build(r request, req client.BuildRequest, log func(line string)) (_ image, err error) {
+func (s *Server) build(r request, req client.BuildRequest, names []string, log func(line string)) (_ image, err error) {
 	ctx := r.Context()
 	var files buildContext
 	defer files.discard()
@@ -147,11 +142,11 @@ func (s *Server) build(r request, req client.BuildRequest, log func(line string)
 		return image{}, err
 	}
 	req.Build.Context = []string{ref}
-	return s.runJob(ctx, func() (*client.Job, error) { return s.API.BuildTemplate(ctx, req) }, log)
+	return s.runJob(ctx, func() (*client.Job, error) { return s.API.BuildTemplate(ctx, req) }, names, log)
 }
 
-// runJob submits a job that makes an image, and follows its log. If the tenant has that image already, the new template is deleted.
-func (s *Server) runJob(ctx context.Context, submit func() (*client.Job, error), log func(line string)) (image, error) {
+// runJob submits a job that makes an image, follows its log, and names the image. If the tenant has that image already, the new template is deleted.
+func (s *Server) runJob(ctx context.Context, submit func() (*client.Job, error), names []string, log func(line string)) (image, error) {
 	job, err := retry(ctx, patience, submit)
 	if err != nil {
 		return image{}, err
@@ -177,12 +172,19 @@ func (s *Server) runJob(ctx context.Context, submit func() (*client.Job, error),
 	if err != nil {
 		return image{}, err
 	}
+	s.holds.changing.Lock()
+	defer s.holds.changing.Unlock()
 	twins, err := s.twins(ctx, image{Template: t})
 	if err != nil {
 		return image{}, err
 	}
 	img := twins[len(twins)-1]
 	s.hold(ctx, img)
+	for _, name := range names {
+		if err := s.tag(ctx, img, name); err != nil {
+			return image{}, err
+		}
+	}
 	if img.TemplateID != t.TemplateID {
 		done := s.track()
 		go func() {

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"time"
 
 	"github.com/moby/patternmatcher"
 	"github.com/moby/patternmatcher/ignorefile"
@@ -26,28 +25,10 @@ const (
 	maxFileLinks  = 8       // on the way to the Dockerfile
 )
 
-var contextTime = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
-
 // buildContext is the archive that a client has sent for a build.
 type buildContext struct{ spool }
 
 func entryName(name string) string { return path.Clean("/" + name)[1:] }
-
-// each calls visit for every entry.
-func (b *buildContext) each(visit func(h *tar.Header, content io.Reader) error) error {
-	for in := tar.NewReader(b.from(0)); ; {
-		h, err := in.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return invalid("read the build context: %v", err)
-		}
-		if err := visit(h, in); err != nil {
-			return err
-		}
-	}
-}
 
 // text returns a file, or nil if the context lacks it.
 func (b *buildContext) text(name string) (text []byte, _ error) {
@@ -97,14 +78,14 @@ func (b *buildContext) dockerfile(given string) (_ string, excluded map[string]b
 	return string(text), excluded, err
 }
 
-// write writes the context with fixed times and owners, so that equal files make an upload that the server has already.
+// write writes the context without owners and access times, so that unchanged files make an upload that the server has already.
 func (b *buildContext) write(w io.Writer, excluded map[string]bool) error {
 	out := tar.NewWriter(w)
 	err := b.each(func(h *tar.Header, content io.Reader) error {
 		if excluded[entryName(h.Name)] || h.Typeflag == tar.TypeXGlobalHeader {
 			return nil
 		}
-		if err := out.WriteHeader(&tar.Header{Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size, Mode: h.Mode, ModTime: contextTime}); err != nil {
+		if err := out.WriteHeader(&tar.Header{Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size, Mode: h.Mode, ModTime: h.ModTime}); err != nil {
 			return err
 		}
 		_, err := io.Copy(out, content)

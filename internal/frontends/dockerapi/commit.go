@@ -70,6 +70,7 @@ func (s *Server) commitContainer(w http.ResponseWriter, r request) error {
 	settings := &client.CommitImage{Config: string(config), Exclude: []string{"/" + containerlink.StateDir}}
 	for _, b := range c.Binds {
 		settings.Exclude = append(settings.Exclude, b.Target)
+		s.Warn("the image of container " + c.name + " lacks " + b.Target + ", which is a bind mount")
 	}
 	req := client.CommitRequest{RequestID: "docker-" + randomID()[:32], SandboxID: c.sandbox.SandboxID, Image: settings}
 	// A reader keeps every server from pausing the sandbox before its files are saved.
@@ -82,10 +83,7 @@ func (s *Server) commitContainer(w http.ResponseWriter, r request) error {
 	if c.trial().read(); c.failed() != nil {
 		return c.failed()
 	}
-	img, err := s.runJob(ctx, func() (*client.Job, error) { return s.API.Commit(ctx, req) }, func(string) {})
-	if err == nil && name != "" {
-		err = s.tag(ctx, img, name)
-	}
+	img, err := s.runJob(ctx, func() (*client.Job, error) { return s.API.Commit(ctx, req) }, without([]string{name}, ""), func(string) {})
 	if err != nil {
 		s.blameJob(r, "(commit of "+c.name+")", err)
 		return err

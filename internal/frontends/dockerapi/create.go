@@ -108,7 +108,13 @@ func (s *Server) create(ctx context.Context, name string, body *createBody) (c *
 	if req.NamedVolumes, part, err = s.recordingFor(body, img); err != nil {
 		return nil, err
 	}
-	created, err := retry(ctx, max(patience, s.Wait), func() (client.SandboxResponse, error) { return s.API.CreateSandbox(ctx, req) })
+	created, err := retry(ctx, max(patience, s.Wait), func() (client.SandboxResponse, error) {
+		created, err := s.API.CreateSandbox(ctx, req)
+		if errors.Is(err, fault.AlreadyExists) && s.deleteUnlisted(ctx, req.Name) {
+			return s.API.CreateSandbox(ctx, req)
+		}
+		return created, err
+	})
 	if err != nil {
 		if ctx.Err() != nil || transient(err) {
 			s.revoke(ctx, req.RequestID)
@@ -161,6 +167,12 @@ func (b *createBody) spec(img image) (spec containerlink.Spec, tmpfs map[string]
 		spec.Details, err = json.Marshal(d)
 	}
 	return spec, tmpfs, err
+}
+
+// deleteUnlisted deletes the sandbox with a name if it was abandoned and no list shows it, and reports whether it did.
+func (s *Server) deleteUnlisted(ctx context.Context, name string) bool {
+	other, err := s.API.FindSandbox(ctx, name)
+	return err == nil && isAsleep(other) && (other.Labels[labelKind] == kindCreating || sharedFailure(other) != nil) && s.API.DeleteSandbox(ctx, other.SandboxID) == nil
 }
 
 // revoke removes the sandbox of a create that did not finish, even if that sandbox has yet to be made.

@@ -61,6 +61,8 @@ func (c *container) shareFailure(done func()) {
 	_, _ = retry(ctx, lifetime, func() (*client.Sandbox, error) { // The sandbox may have ended, which tells them as well.
 		return c.s.API.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: c.sandbox.SandboxID, Labels: c.labels(false)})
 	})
+	// Lists leave the container out, so it must not keep its name for a week. If this fails, a create can still take that name.
+	_, _ = c.s.API.SetSandboxTimeout(ctx, client.TimeoutRequest{SandboxID: c.sandbox.SandboxID, Timeout: client.Seconds(lifetime), OnTimeout: client.OnTimeoutKill})
 }
 
 // learnFailures looks once more for failures that other servers have noted on the containers that this one still uses.

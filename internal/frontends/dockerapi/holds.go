@@ -23,6 +23,8 @@ const (
 // holds is what a server remembers about the images that its clients use.
 type holds struct {
 	prefix string // of the server's tags
+	// changing is held from when a build or a removal looks at an image's names until it has changed them.
+	changing sync.Mutex
 
 	mu      sync.Mutex
 	since   map[string]time.Time // of each hold, by template ID
@@ -42,6 +44,17 @@ func (h *holds) named(name string) (templateID string, known bool) {
 	return templateID, known
 }
 
+func (h *holds) isOwnTag(name string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.tagged[name]
+}
+
+func (h *holds) isHidden(name string) bool {
+	id, known := h.named(name)
+	return known && id == ""
+}
+
 func (h *holds) setName(name, templateID string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -54,8 +67,7 @@ func (h *holds) isRemoved(img image) bool {
 	if _, tag := splitTag(name); tag == "" {
 		name += "@" + sum
 	}
-	id, known := h.named(name)
-	return known && id == ""
+	return h.isHidden(name)
 }
 
 // holdAs keeps an image, and its name, for this server's clients.

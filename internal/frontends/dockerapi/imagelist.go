@@ -32,6 +32,9 @@ func (s *Server) namesOf(twins []image) (tags, digests []string) {
 		}
 		tags, digests = append(tags, own...), append(digests, pinned...)
 	}
+	if twins[0].IsImage {
+		tags = slices.DeleteFunc(tags, s.holds.isHidden)
+	}
 	slices.Sort(tags)
 	slices.Sort(digests)
 	return slices.Compact(tags), slices.Compact(digests)
@@ -79,7 +82,7 @@ func (s *Server) filterImages(ctx context.Context, f filters) (list []listedImag
 		for _, tag := range tags {
 			owners[tag] = img.id()
 		}
-		if len(tags)+len(digests) == 0 && s.holds.isRemoved(img) || !f.passes("dangling", func(value string) bool { return isSet(value) == (len(tags) == 0) }) {
+		if len(tags)+len(digests) == 0 && (s.holds.isRemoved(img) || len(img.ownTags()) > 0) || !f.passes("dangling", func(value string) bool { return isSet(value) == (len(tags) == 0) }) {
 			continue
 		}
 		tags = slices.DeleteFunc(tags, func(tag string) bool {

@@ -35,15 +35,18 @@ func requestedName(r request) (string, error) {
 func (s *Server) tag(ctx context.Context, img image, name string) error {
 	repository, tag := splitTag(name)
 	_, err := retry(ctx, patience, func() (struct{}, error) {
+		if holder, err := s.API.GetTemplate(ctx, name); err == nil && !holder.IsImage && holder.TemplateID != img.TemplateID && !s.holds.isOwnTag(name) {
+			return struct{}{}, conflict("%s names the template %s, which may be deleted if it loses that name; choose another", name, holder.TemplateID)
+		}
 		return struct{}{}, s.API.TagTemplate(ctx, client.TagRequest{Name: repository, Tags: []string{tag}, TemplateID: img.TemplateID})
 	})
 	if err != nil {
 		return err
 	}
-	s.holdAs(ctx, img, name)
+	s.hold(ctx, img)
 	s.holds.mu.Lock()
 	defer s.holds.mu.Unlock()
-	s.holds.tagged[name] = true
+	s.holds.tagged[name], s.holds.names[name] = true, img.TemplateID
 	return nil
 }
 
@@ -75,17 +78,17 @@ func (s *Server) removeImage(w http.ResponseWriter, r request) error {
 	if err != nil {
 		return err
 	}
+	s.awaitRemovals(ctx, img.id())
+	s.holds.changing.Lock()
+	defer s.holds.changing.Unlock()
 	twins, err := s.twins(ctx, img)
 	if err != nil {
 		return err
 	}
 	tags, digests := s.namesOf(twins)
 	names := []string{normalize(r.ref)}
-	s.holds.mu.Lock()
-	ownTag := s.holds.tagged[names[0]]
-	s.holds.mu.Unlock()
 	switch byID := img.hasID(r.ref); {
-	case !ownTag && img.isProtected() && (!img.IsImage || byID || !slices.Contains(img.Tags, names[0])):
+	case !s.holds.isOwnTag(names[0]) && img.isProtected() && (!img.IsImage || byID || !slices.Contains(img.Tags, names[0])):
 		return refuse("removing a template", "use `paddock tpl delete "+img.TemplateID+"`")
 	case byID && len(tags) > 1 && !r.flag("force"):
 		return conflict("conflict: unable to delete %s (must be forced) - image is referenced in multiple repositories", r.ref)
@@ -105,20 +108,22 @@ func (s *Server) removeImage(w http.ResponseWriter, r request) error {
 
 func (i image) isProtected() bool { return !i.IsImage || i.Alias != "" || i.Shared }
 
-// dropImage removes names from the templates of an image, and deletes those that then have none, unless another server holds
-// them. With force, a template that a container uses only loses its names.
-func (s *Server) dropImage(ctx context.Context, twins []image, names []string, force bool) (report []object, _ error) {
-	id := twins[0].id()
-	// A harness removes an image right after it has stopped a container with --rm.
-	removals, cancel := context.WithTimeout(ctx, lingerLimit)
+// awaitRemovals lets an image's containers go, because a harness removes an image right after it has stopped one with --rm.
+func (s *Server) awaitRemovals(ctx context.Context, imageID string) {
+	ctx, cancel := context.WithTimeout(ctx, lingerLimit)
 	defer cancel()
 	for _, c := range s.known() {
-		if c.ImageID == id {
-			_ = c.await(removals, func() bool { // the delete reports an image in use
+		if c.ImageID == imageID {
+			_ = c.await(ctx, func() bool { // the delete reports an image in use
 				return !c.phase.isLeaving() && (c.phase != used || !c.Host.AutoRemove || c.state.Running || c.state.Exits == 0)
 			})
 		}
 	}
+}
+
+// dropImage removes names from the templates of an image, and deletes those that then have none, unless another server holds
+// them. With force, a template that a container uses only loses its names.
+func (s *Server) dropImage(ctx context.Context, twins []image, names []string, force bool) (report []object, _ error) {
 	held, err := s.othersHolds(ctx)
 	if err != nil {
 		return nil, err
@@ -140,7 +145,7 @@ func (s *Server) dropImage(ctx context.Context, twins []image, names []string, f
 			}
 		}
 		for _, tag := range img.ownTags() {
-			if slices.Contains(names, tag) {
+			if slices.Contains(names, tag) && !held[img.TemplateID] { // The other server's builds may need the name.
 				err = cmp.Or(err, s.untag(ctx, tag))
 			}
 		}
@@ -154,7 +159,7 @@ func (s *Server) dropImage(ctx context.Context, twins []image, names []string, f
 		report = append(report, object{"Untagged": name})
 	}
 	if remaining == 0 {
-		report = append(report, object{"Deleted": id})
+		report = append(report, object{"Deleted": twins[0].id()})
 	}
 	return report, err
 }
@@ -169,6 +174,8 @@ func (s *Server) pruneImages(w http.ResponseWriter, r request) error {
 		return refuse("pruning images that have a tag, which other users may need", "remove them with `docker rmi`")
 	}
 	f["dangling"] = []string{"true"}
+	s.holds.changing.Lock()
+	defer s.holds.changing.Unlock()
 	found, err := s.filterImages(r.Context(), f)
 	deleted, reclaimed := []object{}, int64(0)
 	for _, img := range found {

@@ -115,11 +115,17 @@ func (s *Server) lookUpImage(ctx context.Context, ref string) (image, error) {
 	if strings.HasPrefix(ref, "sha256:") {
 		return s.imageByID(ctx, ref)
 	}
-	if t, err := s.namedTemplate(ctx, ref); !errors.Is(err, fault.TemplateNotFound) {
+	remembered, known := s.holds.named(normalize(ref))
+	if s.holds.isOwnTag(normalize(ref)) && remembered != "" { // Another user may have given the name to another image since.
+		if t, err := s.API.GetTemplate(ctx, remembered); !errors.Is(err, fault.TemplateNotFound) && t.Status != "DELETING" {
+			return image{Template: t}, err
+		}
+	}
+	hidden := known && remembered == ""
+	if t, err := s.namedTemplate(ctx, ref); !errors.Is(err, fault.TemplateNotFound) && (!hidden || !t.IsImage || t.Alias != "") {
 		return image{Template: t}, err
 	}
-	remembered, known := s.holds.named(normalize(ref))
-	if known && remembered == "" {
+	if hidden {
 		return image{}, fault.ImageNotFound
 	}
 	t, err := s.API.FindPulledImage(ctx, normalize(ref))

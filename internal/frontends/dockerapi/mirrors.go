@@ -1,14 +1,16 @@
 package dockerapi
 
 import (
+	"archive/tar"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
 	"path"
-	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -33,8 +35,9 @@ type mirrors struct {
 	trees    []*mirror.Tree // one for each bind; nil between runs
 	run      int
 	sequence int
-	began    time.Time // the last copy
-	thorough time.Time // the last thorough scan
+	began    time.Time   // the last copy
+	thorough time.Time   // the last thorough scan
+	undone   atomic.Bool // files of a read-only mount have yet to be restored
 
 	skipMu  sync.Mutex
 	skipped map[string]bool
@@ -50,14 +53,19 @@ func (c *container) checkMirrors() error {
 	return nil
 }
 
-// checkUpload refuses a copy into a mount of a stopped container, because its next start would replace those files.
-func (c *container) checkUpload(dir string) error {
-	for _, b := range c.Binds {
-		if below, err := filepath.Rel(b.Target, path.Clean("/"+dir)); err == nil && filepath.IsLocal(below) && (c.mirrors == nil || !c.current().Running) {
-			return refuse("copying into a bind mount of a stopped container", "copy the files to "+b.Source)
-		}
+// checkUpload refuses a copy into a mount that this server is not copying, because the next start would replace those files.
+func (c *container) checkUpload(dir string, archive *spool) error {
+	if len(c.Binds) == 0 || c.mirrors != nil && c.current().Running {
+		return nil
 	}
-	return nil
+	return archive.each(func(h *tar.Header, _ io.Reader) error {
+		for _, b := range c.Binds {
+			if strings.HasPrefix(path.Join("/", dir, h.Name)+"/", b.Target+"/") {
+				return refuse("copying into a bind mount of a stopped container", "copy the files to "+b.Source)
+			}
+		}
+		return nil
+	})
 }
 
 // beginMounts fills the container's mounts for a run, and keeps them equal to their sources until that has ended.
@@ -70,7 +78,7 @@ func (c *container) beginMounts(run int) error {
 	defer m.mu.Unlock()
 	m.close()
 	for _, b := range c.Binds {
-		tree, err := mirror.Open(b.Source, b.File, mirror.Options{Skipped: func(name, reason string) { c.noteSkip(path.Join(b.Target, name), reason) }})
+		tree, err := mirror.Open(b.Source, b.File, mirror.Options{Guarded: true, Skipped: func(name, reason string) { c.noteSkip(path.Join(b.Target, name), reason) }})
 		if err != nil {
 			m.close()
 			return invalid("open the source of a bind mount: %v", err)
@@ -122,17 +130,19 @@ func (c *container) syncMounts(last bool) error {
 		return err
 	}
 	m.began = time.Now()
-	m.sequence++
 	thorough := time.Since(m.thorough) > thoroughInterval
 	if thorough {
 		m.thorough = m.began
 	}
-	var group errgroup.Group
-	for i := range m.trees {
-		group.Go(func() error { return c.copyMount(i, thorough, last) })
-	}
-	if err := group.Wait(); err != nil {
-		return c.lose(err)
+	for round := 0; round == 0 || round == 1 && m.undone.Swap(false); round++ {
+		m.sequence++
+		var group errgroup.Group
+		for i := range m.trees {
+			group.Go(func() error { return c.copyMount(i, thorough, last) })
+		}
+		if err := group.Wait(); err != nil {
+			return c.lose(err)
+		}
 	}
 	if last {
 		m.close()
@@ -169,8 +179,13 @@ func (c *container) copyMount(index int, thorough, last bool) (err error) {
 		return err
 	}
 	tree.Acknowledge()
-	if b.ReadOnly || theirs.size == 2*tarBlock { // That is an empty archive.
+	if theirs.size == 2*tarBlock { // That is an empty archive.
 		return nil
+	}
+	if b.ReadOnly {
+		found, err := tree.Undo(theirs.from(0))
+		m.undone.CompareAndSwap(false, found)
+		return err
 	}
 	// An incident such as a full disk may have damaged the files.
 	if c.trial().read(); c.ctx.Err() != nil {

@@ -29,7 +29,7 @@ const (
 )
 
 // The values of labelKind. A sandbox keeps the first if its server stops during the create. No server lists or renews
-// such a sandbox, so it expires.
+// such a sandbox, so it is abandoned.
 const (
 	kindCreating  = "creating"
 	kindContainer = "container"
@@ -203,7 +203,7 @@ func (s *Server) all(ctx context.Context, stopped bool) ([]*container, error) {
 	group.SetLimit(maxParallel)
 	for i, sandbox := range list {
 		found[i] = s.knownByID(sandbox.Labels[labelID])
-		if state, noted := notedState(&sandbox); found[i] != nil && noted && isAsleep(&sandbox) {
+		if state, noted := notedState(&sandbox); found[i] != nil && noted && isAsleep(&sandbox) && state.Exits > found[i].current().Exits {
 			state.Version = found[i].current().Version
 			found[i].observe(state)
 		}
@@ -223,7 +223,7 @@ func (s *Server) all(ctx context.Context, stopped bool) ([]*container, error) {
 	return found, nil
 }
 
-// renew postpones the expiry of the tenant's containers, except those that have failed or are asleep. It also keeps the
+// renew postpones the expiry of the tenant's containers, except those that have failed or exited. It also keeps the
 // server's images, and forgets old execs.
 func (s *Server) renew(ctx context.Context) {
 	s.pruneExecs()
@@ -232,7 +232,7 @@ func (s *Server) renew(ctx context.Context) {
 	var group errgroup.Group
 	group.SetLimit(maxParallel)
 	for _, sandbox := range list {
-		if c := s.knownByID(sandbox.Labels[labelID]); c != nil && c.isSpent() || sharedFailure(&sandbox) != nil || sandbox.Status != client.SandboxRunning {
+		if c := s.knownByID(sandbox.Labels[labelID]); c != nil && (c.failed() != nil || status(c.current()) == "exited") || sharedFailure(&sandbox) != nil || sandbox.Status != client.SandboxRunning {
 			continue
 		}
 		group.Go(func() error {

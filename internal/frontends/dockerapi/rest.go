@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // The sandbox of a stopped container is paused, so that it holds no CPU or memory. The master then has all that a list or an
@@ -31,8 +32,10 @@ var errExpired = fault.New(fault.SandboxGone, "it was stopped, because no `paddo
 // rest is the part of a container that concerns the pause of its sandbox. The container's lock guards it.
 type rest struct {
 	asleep   bool
-	planned  bool // a timer is set
-	calls    int  // of the guest, in progress
+	woken    bool          // by this server
+	timer    *time.Timer   // nil unless a pause is planned
+	delay    time.Duration // of that timer
+	calls    int           // of the guest, in progress
 	lastCall time.Time
 }
 
@@ -119,23 +122,22 @@ func (c *container) wake(ctx context.Context, paused *client.Sandbox) error {
 		// Even a client that has left counts, because it would take the wait for a timeout of its own work.
 		return c.lose(fmt.Errorf("its paused sandbox could not be resumed: %w", err))
 	}
-	c.setAsleep(false)
+	c.update(func() { c.rest.asleep, c.rest.woken = false, true })
 	return nil
 }
 
 // restLater plans the pause of the sandbox. It needs c.mu.
 func (c *container) restLater() {
-	if c.rest.planned || c.rest.asleep {
-		return
-	}
 	delay := restDelay
-	if c.state.Exits == 0 { // Its start must find the room that its create has waited for.
+	if c.state.Exits == 0 && !c.rest.woken { // Its start must find the room that its create has waited for.
 		delay = lifetime
 	}
-	c.rest.planned = true
-	time.AfterFunc(delay, func() {
+	if c.rest.asleep || c.rest.timer != nil && (c.rest.delay == delay || !c.rest.timer.Stop()) {
+		return
+	}
+	c.rest.delay, c.rest.timer = delay, time.AfterFunc(delay, func() {
 		c.mu.Lock()
-		c.rest.planned = false
+		c.rest.timer = nil
 		due := c.ctx.Err() == nil && !c.state.Running && !c.rest.asleep
 		quiet := c.rest.calls == 0 && time.Since(c.rest.lastCall) >= delay/2
 		if due {
@@ -150,9 +152,14 @@ func (c *container) restLater() {
 
 // restNow has the sandbox of a stopped container paused. After an error, its timeout does that.
 func (c *container) restNow() {
-	if c.Host.AutoRemove || c.Host.ReadonlyRootfs && c.sandbox.Driver == "oci" || c.isAsleep() { // That driver cannot save memory.
+	c.mu.Lock()
+	own := !c.rest.asleep && (c.phase == used || c.rest.woken) // A server that only looks on cannot know what others still copy.
+	c.mu.Unlock()
+	losesLog := c.Host.ReadonlyRootfs && c.sandbox.Driver == host.DriverOCI // which cannot save memory
+	if !own || losesLog || c.Host.AutoRemove || !c.starting.TryLock() {
 		return
 	}
+	defer c.starting.Unlock()
 	ctx, cancel := context.WithTimeout(c.ctx, revokeTimeout)
 	defer cancel()
 	var state containerlink.State

@@ -27,10 +27,14 @@ const (
 	clockTick = 10 * time.Millisecond
 )
 
+const leadsOutside = "it is a link that may lead outside the directory"
+
 // Options configures a Tree.
 type Options struct {
-	// Follower makes the tree take every change, whatever has happened to its own copy. It cannot be scanned.
+	// Follower makes the tree take every change, whatever has happened to its own copy.
 	Follower bool
+	// Guarded protects what the other side has never seen: a skipped file is neither removed nor replaced, and no link may lead through one.
+	Guarded bool
 	// Ignore lists paths, relative to the top, that belong to something else.
 	Ignore []string
 	// Skipped, if not nil, is called for each file that either side leaves out.
@@ -45,7 +49,8 @@ type Tree struct {
 	nodes   map[string]*node // by the name below the top, which is "."
 	watcher *watcher
 	changed map[string]bool
-	newest  time.Time // of the files that the current scan has found changed
+	exits   map[string]bool // the last parts of the names of the links that were skipped
+	newest  time.Time       // of the files that the current scan has found changed
 }
 
 // node is a file as the other side knows it.
@@ -59,7 +64,7 @@ type node struct {
 
 // Open returns the tree at a path, which is a directory unless isFile is set. Its first scan finds all files changed.
 func Open(at string, isFile bool, o Options) (*Tree, error) {
-	t := &Tree{o: o, nodes: map[string]*node{}, changed: map[string]bool{}}
+	t := &Tree{o: o, nodes: map[string]*node{}, changed: map[string]bool{}, exits: map[string]bool{}}
 	if isFile {
 		at, t.file = filepath.Dir(at), filepath.Base(at)
 	}
@@ -67,7 +72,7 @@ func Open(at string, isFile bool, o Options) (*Tree, error) {
 	if t.root, err = os.OpenRoot(at); err != nil {
 		return nil, err
 	}
-	if !isFile && !o.Follower {
+	if !isFile {
 		t.watcher = newWatcher()
 	}
 	return t, nil
@@ -98,7 +103,7 @@ func (t *Tree) Reattach() error {
 	}
 	t.Close()
 	t.root, t.watcher = root, nil
-	if t.file == "" && !t.o.Follower {
+	if t.file == "" {
 		t.watcher = newWatcher()
 	}
 	return nil
@@ -228,7 +233,7 @@ func (t *Tree) describe(name string, info fs.FileInfo, old *node) *node {
 		n.skipped = "it is a socket, a pipe or a device"
 	default:
 		if n.link, _ = t.root.Readlink(name); !staysInside(name, n.link) { // It is empty if the link is gone.
-			n.skipped = "it is a link that may lead outside the directory"
+			n.skipped, t.exits[path.Base(name)] = leadsOutside, true
 		}
 	}
 	return n

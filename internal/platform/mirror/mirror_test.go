@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -30,7 +31,7 @@ type side struct {
 func newSide(t testing.TB) *side {
 	s := &side{dir: t.TempDir()}
 	var err error
-	s.Tree, err = Open(s.dir, false, Options{Skipped: func(name, _ string) { s.skipped = append(s.skipped, name) }})
+	s.Tree, err = Open(s.dir, false, Options{Guarded: true, Skipped: func(name, _ string) { s.skipped = append(s.skipped, name) }})
 	testkit.Must(t, err)
 	t.Cleanup(s.Close)
 	return s
@@ -157,6 +158,40 @@ func TestWhatCannotBeCopiedIsListed(t *testing.T) {
 	}
 }
 
+func TestARenameSurvivesAConflict(t *testing.T) {
+	a, b := newSide(t), newSide(t)
+	testkit.Must(t, errors.Join(a.write("data/file", "only"), a.write("log", ""), exchange(a, b),
+		os.Rename(b.path("data"), b.path("zdata")), a.write("log", "mine"), b.write("log", "theirs")))
+	err := b.sendTo(a)
+	if text, _ := os.ReadFile(a.path("data/file")); err == nil || string(text) != "only" {
+		t.Errorf("got %v, and the file has %q", err, text)
+	}
+}
+
+func TestSkippedFilesAreGuarded(t *testing.T) {
+	a, b := newSide(t), newSide(t)
+	testkit.Must(t, errors.Join(a.write("env/file", ""), os.Symlink("/usr/bin", a.path("env/bin")), os.Symlink("/etc", a.path("cache")),
+		os.Symlink("cache", a.path("own")), exchange(a, b)))
+	testkit.Must(t, errors.Join(os.RemoveAll(b.path("env")), b.write("cache/new", ""), os.Symlink("later/cache/passwd", b.path("first")),
+		os.Symlink("own/passwd", b.path("second")), exchange(a, b)))
+	if got := slices.Sorted(maps.Keys(a.contents(t))); fmt.Sprint(got) != "[ /cache /env /env/bin /own]" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestAFollowersChangesAreUndone(t *testing.T) {
+	a, b := newSide(t), newSide(t)
+	b.o.Follower, b.o.Guarded = true, false
+	testkit.Must(t, errors.Join(a.write("cur/x", "1"), a.write("v2/x", "2"), a.write("test", "real"), exchange(a, b),
+		os.RemoveAll(a.path("cur")), os.Symlink("v2", a.path("cur")), a.sendTo(b), b.write("test", "fake"), b.write("new/file", ""), os.RemoveAll(b.path("v2"))))
+	var changes bytes.Buffer
+	testkit.Must(t, errors.Join(b.Scan(false), b.Send(&changes)))
+	found, err := a.Undo(&changes)
+	if testkit.Must(t, errors.Join(err, a.sendTo(b))); !found || !maps.Equal(a.contents(t), b.contents(t)) {
+		t.Errorf("got %q, want %q", b.contents(t), a.contents(t))
+	}
+}
+
 // FuzzReceive sends two entries of any kind to a tree that has a link to the outside.
 func FuzzReceive(f *testing.F) {
 	for _, name := range []string{"../secret", "/secret", "out/secret", "out/new", "out", ".", "link"} {
@@ -178,7 +213,7 @@ func FuzzReceive(f *testing.F) {
 		if text, _ := os.ReadFile(outside + "/secret"); string(text) != "kept" || len(entries) != 2 {
 			t.Errorf("outside, the file has %q beside %v", text, entries)
 		}
-		if text, _ := os.ReadFile(s.path("link")); string(text) == "kept" && target != "out/secret" {
+		if text, _ := os.ReadFile(s.path("link")); string(text) == "kept" {
 			t.Error("a link leads outside")
 		}
 		if info, err := os.Lstat(s.path(name)); err == nil && info.Mode()&fs.ModeSetuid != 0 {

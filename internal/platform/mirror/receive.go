@@ -22,7 +22,43 @@ func conflict(name string) error {
 }
 
 // Receive applies what the other side has sent. It stops at a file that this side has changed too, and leaves that as it is.
+// Removals come last, so that a failure never leaves a renamed file under neither of its names.
 func (t *Tree) Receive(r io.Reader) error {
+	var removals []string
+	err := t.each(r, func(h *tar.Header, content io.Reader) error {
+		if h.Typeflag != typeAbsent {
+			return t.apply(h, content)
+		}
+		if h.Linkname != "" {
+			t.skip(h.Name, h.Linkname)
+		}
+		if h.Name != "." && t.nodes[h.Name] != nil { // As a mount point, the top cannot be removed.
+			removals = append(removals, h.Name)
+		}
+		return nil
+	})
+	for _, name := range removals {
+		if err == nil && t.nodes[name] != nil {
+			err = t.remove(name)
+		}
+	}
+	return err
+}
+
+// Undo takes what the other side has sent, and makes the next Send restore those files. It reports whether there were any.
+func (t *Tree) Undo(r io.Reader) (found bool, _ error) {
+	err := t.each(r, func(h *tar.Header, _ io.Reader) error {
+		t.skip(h.Name, "the mount is read-only, so its change is undone")
+		if t.changed[h.Name], found = true, true; len(t.changed) > 2*maxEntries {
+			return fault.New(fault.InvalidInput, "the directory has more than %d files", maxEntries)
+		}
+		return nil
+	})
+	return found, err
+}
+
+// each calls visit for the entries of an archive that belong to the tree.
+func (t *Tree) each(r io.Reader, visit func(*tar.Header, io.Reader) error) error {
 	for in := tar.NewReader(r); ; {
 		h, err := in.Next()
 		if err == io.EOF { //nolint:errorlint // a lost connection may wrap it, and must not pass for the end
@@ -31,10 +67,10 @@ func (t *Tree) Receive(r io.Reader) error {
 		if err == nil {
 			err = t.check(h)
 		}
-		if err != nil {
-			return err
+		if err == nil && !slices.ContainsFunc(t.o.Ignore, func(other string) bool { return strings.HasPrefix(h.Name+"/", other+"/") }) {
+			err = visit(h, in)
 		}
-		if err := t.apply(h, in); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -66,17 +102,9 @@ func (t *Tree) check(h *tar.Header) error {
 
 func (t *Tree) apply(h *tar.Header, content io.Reader) error {
 	name, old := h.Name, t.nodes[h.Name]
-	if slices.ContainsFunc(t.o.Ignore, func(other string) bool { return name == other || strings.HasPrefix(name, other+"/") }) {
+	if reason := t.guard(h); reason != "" {
+		t.skip(name, reason)
 		return nil
-	}
-	if h.Typeflag == typeAbsent {
-		if h.Linkname != "" {
-			t.skip(name, h.Linkname)
-		}
-		if name == "." {
-			return nil // As a mount point, it cannot be removed.
-		}
-		return t.remove(name)
 	}
 	if err := t.checkParent(name); err != nil {
 		return err
@@ -105,6 +133,27 @@ func (t *Tree) apply(h *tar.Header, content io.Reader) error {
 	return t.create(h, content)
 }
 
+// guard returns why a guarded tree does not take an entry, or "".
+func (t *Tree) guard(h *tar.Header) string {
+	if !t.o.Guarded {
+		return ""
+	}
+	for name := h.Name; name != "."; name = path.Dir(name) {
+		if n := t.nodes[name]; n != nil && n.skipped != "" {
+			return "it would replace a file that is not copied"
+		}
+	}
+	if h.Typeflag != tar.TypeSymlink {
+		return ""
+	}
+	// A later link could complete the way to an exit, so its name alone counts. The user's own links may lead there too.
+	_, err := t.root.Stat(path.Join(path.Dir(h.Name), h.Linkname))
+	if _, plain := errors.AsType[syscall.Errno](err); err != nil && !plain || slices.ContainsFunc(strings.Split(h.Linkname, "/"), func(part string) bool { return t.exits[part] }) {
+		return leadsOutside
+	}
+	return ""
+}
+
 // checkParent verifies that the directories above an entry are those that both sides know, and not links.
 func (t *Tree) checkParent(name string) error {
 	if name == "." {
@@ -131,7 +180,7 @@ func (t *Tree) remove(name string) error {
 		return t.root.RemoveAll(name)
 	}
 	n := t.nodes[name]
-	if n == nil {
+	if n == nil || t.o.Guarded && n.skipped != "" {
 		return nil
 	}
 	switch now, err := t.root.Lstat(name); {
@@ -147,6 +196,10 @@ func (t *Tree) remove(name string) error {
 		if err := t.remove(child); err != nil {
 			return err
 		}
+	}
+	if len(n.children) > 0 { // It keeps a guarded file, so the other side gets the directory back.
+		t.changed[name] = true
+		return nil
 	}
 	err := t.root.Remove(name)
 	if errors.Is(err, fs.ErrExist) { // It has a new entry.

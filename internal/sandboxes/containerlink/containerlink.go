@@ -94,7 +94,7 @@ type Host struct {
 type Mount struct {
 	Target   string `json:"target"`
 	File     bool   `json:"file,omitempty"`
-	ReadOnly bool   `json:"read_only,omitempty"` // nothing is copied back
+	ReadOnly bool   `json:"read_only,omitempty"` // the client's files win over any change
 }
 
 // Check is a health check. The fields have Docker's meanings, and none is zero except StartPeriod.

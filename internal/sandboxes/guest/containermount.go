@@ -2,6 +2,7 @@ package guest
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/inroot"
 	"github.com/paddock-dev/paddock/internal/platform/mirror"
 	"github.com/paddock-dev/paddock/internal/sandboxes/containerlink"
 )
@@ -34,6 +36,33 @@ func (c *container) mountPoints() []string {
 		points = append(points, m.Target)
 	}
 	return points
+}
+
+// resolveMountPoints replaces the links in their paths, such as /var/run, so that comparing their names is enough.
+func (c *container) resolveMountPoints() error {
+	root, err := os.OpenRoot("/")
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	resolve := func(dir string) string {
+		resolved, dirErr := inroot.Dir(root, dir[1:])
+		if err = cmp.Or(err, fileError(dir, dirErr)); resolved == "." && dir != "/" {
+			err = badInput("the mount point '%s' is a link to /", dir)
+		}
+		return filepath.Join("/", resolved)
+	}
+	for i, dir := range c.spec.Scratch {
+		c.spec.Scratch[i] = resolve(filepath.Join("/", dir))
+	}
+	for i, m := range c.spec.Mounts {
+		if target := filepath.Join("/", m.Target); m.File {
+			c.spec.Mounts[i].Target = filepath.Join(resolve(filepath.Dir(target)), filepath.Base(target))
+		} else {
+			c.spec.Mounts[i].Target = resolve(target)
+		}
+	}
+	return err
 }
 
 func (c *container) isMountPoint(name string) bool { return slices.Contains(c.mountPoints(), name) }
@@ -76,7 +105,7 @@ func (g *Guest) serveContainerMount(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = m.receive(spec, sequence, r.Body)
 	}
-	if err == nil && !spec.ReadOnly {
+	if err == nil {
 		err = m.tree.Scan(q.Get("last") == "true")
 	}
 	if err != nil {

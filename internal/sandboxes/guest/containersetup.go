@@ -83,6 +83,9 @@ func (c *container) createFiles() (err error) {
 
 // setUp does what each new guest must do for the container.
 func (c *container) setUp() error {
+	if err := c.resolveMountPoints(); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(c.spec.Dir, 0o755); err != nil { //nolint:gosec // every user of the container may enter it
 		return fileError(c.spec.Dir, err)
 	}

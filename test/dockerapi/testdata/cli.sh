@@ -326,6 +326,7 @@ case_mounts() {
 	done
 	docker exec mounted sh -c 'echo more >>/etc/single; rm /work/in; echo no >/work/inner/in; ln -s /etc /work/away; cp /bin/busybox /work/su; chmod 4755 /work/su'
 	expect 0 'patch more fixed 755 inner job new out outside su' sh -c 'echo $(cat single other/in) $(stat -c %a shared/su) $(ls shared)'
+	expect 0 fixed docker exec mounted cat /work/inner/in
 	docker exec -d mounted sh -c 'until [ -e /work/go ]; do sleep 0.05; done; touch /made/answer'
 	touch shared/go
 	eventually test -e made/answer
@@ -333,7 +334,9 @@ case_mounts() {
 	expect 0 '' docker run --rm bare sh -c 'test ! -e /work/job -a ! -e /etc/single'
 	expect 0 mounted docker restart -t 0 mounted
 	expect 0 3 docker exec mounted cat /work/out
-	docker rm -f mounted >/dev/null
+	docker stop mounted >/dev/null
+	expect 1 '*bind mount of a stopped*' sh -c 'tar c --transform s,^,work/, single | docker cp - mounted:/'
+	docker rm mounted >/dev/null
 	docker rmi bare >/dev/null
 	expect 0 '' docker run --rm --read-only --mount "type=bind,source=$PWD/shared,target=/data" "$IMAGE" sh -c 'echo last >/data/out'
 	expect 0 last cat shared/out
@@ -347,7 +350,7 @@ case_compose() {
 	expect 0 '*' docker compose -p one up -d --wait
 	expect 0 '' docker compose -p one exec -T main sh -c 'grep -q main /etc/hosts && cp /answer /logs/'
 	expect 0 42 cat logs/answer
-	expect 0 '*' docker compose -p one down --rmi local --volumes
+	expect 0 '*Image one-main*Removed*' docker compose -p one -f compose.yaml down --rmi local --volumes
 	expect 0 '' docker images -q one-main
 	expect 0 '' docker network ls -q
 }

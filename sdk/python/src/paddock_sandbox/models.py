@@ -878,6 +878,8 @@ class SandboxInfo:
     """How the start command exited, if it has; set only when one sandbox is inspected. """
     e2b: E2BOptions | None = None
     """The E2B options of its create; set only when one sandbox is inspected. """
+    annotations: dict[str, str] = field(default_factory=dict)
+    """Those of its create; set only when one sandbox is inspected with its tokens. """
     durable: Durability | None = None
     """Describes its copy in the object store. It is absent if there is none. """
 
@@ -980,6 +982,13 @@ class Template:
     """Its copies on hosts. """
     create_request: Any = None
     """Its stored settings; only with include_request. """
+    size_bytes: int = 0
+    """The size of its artifact. """
+    tags: list[str] = field(default_factory=list)
+    """The NAME:TAG references that the caller's tenant has given to it. """
+    is_image: bool = False
+    """Set if it stands for a container image, and has no start command or probe of its own: it was built for a pull or a create from an
+    image, with `BuildSpec.as_image`, or with `CommitRequest.image`. """
     requested_alias: str = ""
     """The alias that a running or failed build has asked for. A template gets its alias only when it is ready. """
     resources: TemplateResources | None = None
@@ -998,8 +1007,13 @@ class TemplateImage:
     """Up to 500 uids by name; only if a build made the image. """
     devcontainer_metadata: str = ""
     """The label devcontainer.metadata. """
+    labels: dict[str, str] = field(default_factory=dict)
+    """The image's labels, unless a build without `BuildSpec.as_image` made it. """
+    stop_signal: str = ""
+    """Its STOPSIGNAL, with the same exception. """
     health_check: HealthCheck | None = None
-    """The HEALTHCHECK of a converted image, which sandboxes do not run. That of a Dockerfile becomes the template's probe instead. """
+    """The HEALTHCHECK of a converted image, which sandboxes do not run. That of a Dockerfile becomes the template's probe instead,
+    except with `BuildSpec.as_image`. """
 
 
 @dataclass(frozen=True, kw_only=True)
