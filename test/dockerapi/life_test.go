@@ -40,7 +40,7 @@ func (o outcome) want(t *testing.T, status int, out string, inErrors ...string) 
 // gVisor protects the main process. Linux cannot, so there its end is a failure and not a result.
 func testSignalsFromInside(t *testing.T, w world, driver string) {
 	got := w.shell(t, `docker run -d --name keeper "$0" sleep 1000 >/dev/null
-		docker exec keeper sh -c 'pkill sleep; pkill -STOP sleep; pkill -9 sleep; kill -9 -1'
+		docker exec -e main=$(docker inspect -f '{{.State.Pid}}' keeper) keeper sh -c 'for signal in TERM STOP KILL; do kill -$signal $main; done; kill -9 -1'
 		docker stop keeper >/dev/null && docker inspect -f '{{.State.ExitCode}}' keeper
 		docker rm keeper >/dev/null`)
 	if driver == "oci" {

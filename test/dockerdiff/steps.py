@@ -6,6 +6,7 @@ A step does not avoid errors: it often names a container that is absent, stopped
 import io
 import random
 import shlex
+import socket
 import tarfile
 import urllib.request
 from collections.abc import Callable
@@ -214,7 +215,9 @@ class Steps:
         """docker-py reads the log only after the container's removal."""
         image, size = self.rng.choice(self.images), self.rng.choice([300_000, 2_000_000, 9_000_000])
         command = ["sh", "-c", f"yes {'x' * 99} | head -c {size}"]
-        return python(f"containers.run({image!r}, {command}, remove=True)", lambda d: comparable(d.client.containers.run(image, command, remove=True)))
+        return python(
+            f"containers.run({image!r}, {command}, remove=True)", lambda d: comparable(d.client.containers.run(image, command, remove=True))
+        )
 
     def signal_from_inside(self) -> Step:
         if not self.shields:
@@ -228,7 +231,7 @@ class Steps:
 
         def call(d: Daemon) -> object:
             started = d.api.exec_create(name, ["sh", "-c", f"sleep 0.2; : >{done}"], user="root")
-            d.api.exec_start(started, socket=True).close()
+            d.api.exec_start(started, socket=True)._sock.shutdown(socket.SHUT_RDWR)
             return d.cli("exec", name, "sh", "-c", f"until [ -e {done} ]; do sleep 0.05; done")
 
         return python(f"exec_start in {name!r}, whose client leaves", call)

@@ -61,7 +61,7 @@ func TestRefusals(t *testing.T) {
 		{create, `{"Image":"x","HostConfig":{"RestartPolicy":{"Name":"always"}}}`, 400, "restart"},
 		{create, `{"Image":"x","HostConfig":{"PortBindings":{"53/udp":[{}]}}}`, 400, "TCP"},
 		{create, `{"Image":"x","HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":"80-90"}]}}}`, 400, "one local port"},
-		{create, `{"Image":"x","NetworkingConfig":{"EndpointsConfig":{"default":{"IPAddress":"10.0.0.1"}}}}`, 400, "NetworkingConfig"},
+		{create, `{"Image":"x","NetworkingConfig":{"EndpointsConfig":{"default":{"MacAddress":"a"}}}}`, 400, "NetworkingConfig"},
 		{create, `{"Image":"x","HostConfig":{"MemorySwap":-1}}`, 400, "--memory-swap"},
 		{create, `{"Image":"x","HostConfig":{"MaskedPaths":[]}}`, 400, "MaskedPaths"},
 		{create, `{"Image":"x","HostConfig":{"UTSMode":"host","PidMode":"host","NetworkMode":"host"}}`, 400, "--ignore-option network,pid,uts"},

@@ -128,8 +128,8 @@ func TestDockerfile(t *testing.T) {
 			})
 			same(t, config, Config{
 				Entrypoint: []string{"app"}, Env: env, Shell: []string{"/bin/bash", "-ec"}, User: "app",
-				ExposedPorts: []string{"53/udp", "80/tcp", "8000/tcp", "8001/tcp"},
-				Healthcheck:  &Healthcheck{Command: []string{"/bin/bash", "-ec", "test -e f"}, Retries: 2},
+				ExposedPorts: []string{"53/udp", "80/tcp", "8000/tcp", "8001/tcp"}, Labels: map[string]string{"a": "b"},
+				Healthcheck: &Healthcheck{Command: []string{"/bin/bash", "-ec", "test -e f"}, Retries: 2},
 			})
 			p, _ := Parse(spec)
 			var stages []string

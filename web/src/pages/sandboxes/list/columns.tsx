@@ -37,8 +37,8 @@ export const columns: Column<Sandbox>[] = [
       const ending = containerOf(sandbox)?.ending;
       return (
         <span title={sandbox.reason}>
-          <StatusBadge status={shownState(sandbox)} /> {ending && <Badge>{ending}</Badge>} {sandbox.unreachable && <Badge tone="warn">Unreachable</Badge>}{' '}
-          {isDurable(sandbox.durable) && <Badge>Durable</Badge>}
+          <StatusBadge status={shownState(sandbox)} /> {ending && <Badge>{ending}</Badge>}{' '}
+          {sandbox.unreachable && <Badge tone="warn">Unreachable</Badge>} {isDurable(sandbox.durable) && <Badge>Durable</Badge>}
         </span>
       );
     },
