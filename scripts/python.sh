@@ -108,6 +108,8 @@ harness_environment() {
 	name=$(basename "$1" .txt) version=$(python_version)
 	# The packages of these two are copied into an image of Debian 13, so they must suit its Python.
 	[[ $name != swe-rex && $name != openhands ]] || python=harnesses/image-python version=3.13
+	# These two fail with Python 3.14 and later, where their functions named dict and list hide the types in annotations.
+	[[ $name != multi-swe-bench && $name != terminal-bench ]] || python=harnesses/image-python version=3.13
 	from_conda $python "python=$version"
 	python_environment "$TOOLS/$python/bin/python" "$1" "harnesses/$name" "${@:2}"
 }

@@ -105,7 +105,10 @@ docker-clients)
 	;;
 docker-harnesses)
 	"$0" docker-clients
-	provide_docker_harnesses swe-bench swe-rex openhands
+	provide_docker_harnesses swe-bench swe-rex openhands autogen multi-swe-bench smolagents
+	harness_environment "$ROOT/test/dockerharnesses/pins/terminal-bench.txt" --no-compile # It imports few of its many packages.
+	harness_environment "$ROOT/test/harnesses/pins/common.txt" --no-compile # Harbor and Inspect
+	quiet "stand-in for Python's images" "$ROOT/scripts/python-image.sh"
 	exit
 	;;
 everyday)
