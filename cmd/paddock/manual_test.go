@@ -23,7 +23,7 @@ var otherFlags = map[string]string{
 	"docs/guides/kubernetes.md":         "--set",
 	"docs/interoperability.md":          "--containerport",
 	"docs/reference/agents.md":          "--token",
-	"docs/reference/docker-api.md":      "--cpu-period --cpu-quota --cpus --dns-option --dns-search --entrypoint --expose --gpus --init --network --platform --security-opt --stop-signal --stop-timeout --ulimit --cap-add --cap-drop --dns --force --label --name --read-only --rm --shm-size",
+	"docs/reference/docker-api.md":      "--cpu-period --cpu-quota --cpus --dns-option --dns-search --entrypoint --expose --gpus --init --network --platform --security-opt --stop-signal --stop-timeout --ulimit --cap-add --cap-drop --dns --force --label --name --read-only --rm --shm-size --add-host --change --health-cmd --hostname --pids-limit --ssh --tmpfs",
 	"docs/reference/dockerfiles.md":     "--checksum --chmod --chown --device --exclude --from --keep-git-dir --link --mount --network --parents --platform --security --unpack",
 	"docs/reference/e2b.md":             "--mount",
 	"docs/reference/evaluations.md":     "--no-sandbox-cleanup --sandbox",

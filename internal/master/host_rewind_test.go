@@ -182,10 +182,11 @@ func TestRecoveryWaitsForTheHeartbeatsOfHostsThatRespond(t *testing.T) {
 func TestRecoveryNamesAHostThatSendsNoHeartbeat(t *testing.T) {
 	t.Parallel()
 	r, h := withMachine(t, sqlite(t), "a/1")
-	h.hush()
 	r.crash()
-	r.cfg.Master.HostStaleAfter = time.Second
+	r.cfg.Master.HostStaleAfter = 3 * time.Second
 	r.start()
+	h.once(t.Context(), new(true)) // However long the start took, the host is not stale when the recovery begins.
+	h.hush()
 	resp, err := r.api.Recover(t.Context(), client.RecoverRequest{})
 	must(t, err)
 	if len(resp.Warnings) != 1 || !strings.Contains(resp.Warnings[0], "host "+string(h.id)+" sends no heartbeats") {

@@ -16,6 +16,9 @@ var (
 	addedColumn = regexp.MustCompile(`(?i)ADD COLUMN [^,;]*`)
 )
 
+// widening has the steps that only make columns longer.
+var widening = map[string]bool{"0052_image_names.sql": true}
+
 // The previous release runs and starts on this schema, so it must find all that it knows, and its inserts must work.
 func TestMigrationsOnlyAdd(t *testing.T) {
 	for _, dialect := range []string{"sqlite", "mysql"} {
@@ -31,7 +34,7 @@ func TestMigrationsOnlyAdd(t *testing.T) {
 				continue
 			}
 			text := sqlComment.ReplaceAllString(m.text, "")
-			if word := destructive.FindString(text); word != "" {
+			if word := destructive.FindString(text); word != "" && (word != "MODIFY" || !widening[m.name]) {
 				t.Errorf("%s/%s has %s", dialect, m.name, word)
 			}
 			for _, column := range addedColumn.FindAllString(text, -1) {

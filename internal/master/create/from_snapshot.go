@@ -61,7 +61,9 @@ func (p *plan) inherit() error {
 	p.networkFrom.current = was.Current
 	r, asked := &p.req, p.req
 	if len(r.Containers) == 0 {
-		r.Containers = was.Containers
+		if r.Containers = was.Containers; len(r.Containers) == 1 {
+			r.Containers[0].Hostname = ""
+		}
 	} else {
 		for _, e := range r.Containers[0].Envs { // The snapshot's Envs would override the container's own variables.
 			delete(was.Envs, e.Key)

@@ -13,7 +13,7 @@ func TestEveryFieldIsClassifiedForTheHost(t *testing.T) {
 	const sent, masterOnly = true, false
 	fields.Each[Resolved](t, map[string]bool{
 		"Resources.MilliCPU": sent, "Resources.MemBytes": sent, "Resources.DiskBytes": sent, "Resources.Slots": sent,
-		"Driver": sent, "ShmBytes": sent, "OpenFiles": sent, "Privileges": sent, "Mounts": sent,
+		"Driver": sent, "Hostname": sent, "ShmBytes": sent, "OpenFiles": sent, "Privileges": sent, "Mounts": sent,
 		"Command": sent, "Envs": sent, "WorkingDir": sent, "User": sent, "PreferredUser": sent, "Probe": sent,
 		"Egress": sent, "Ports": sent, "Resolver": sent, "Labels": sent, "CheckpointTerms": sent, "PreloadKey": sent,
 		"Downloads": sent, "Resources.GPUs": sent, "GPUTypes": masterOnly, "Network": masterOnly, "Annotations": masterOnly,
