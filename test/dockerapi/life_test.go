@@ -61,6 +61,9 @@ func testRefusals(t *testing.T, w world) {
 		want(t, 0, "ran\n", "ignored --privileged", "ignored --network host", "ignored --cap-add NET_ADMIN")
 	w.shell(t, `printf 'services:\n  a: {image: "%s"}\n  b: {image: "%s"}\n' "$0" "$0" >compose.yaml
 		docker compose -p two up -d 2>/dev/null; docker compose -p two down 2>/dev/null`).want(t, 125, "", "several services", "backend for Harbor")
+	w.shell(t, `up() { printf 'services:\n  a: {image: "%s", command: sleep %s}\n' "$0" $1 >compose.yaml; docker compose -p one up -d 2>/dev/null; }
+		up 100; up 200; docker ps -f name=one --format '{{.Names}}'; docker compose -p one down 2>/dev/null`).want(t, 125, "one-a-1\n", "docker compose down")
+	w.shell(t, `touch file; docker run --read-only -v "$PWD/file:/etc/file" "$0" true`).want(t, 125, "", "mount its directory")
 	w.shell(t, `echo "FROM $0" | DOCKER_BUILDKIT=1 docker build - >/dev/null 2>&1; true`).want(t, 125, "", "DOCKER_BUILDKIT=0")
 	w.shell(t, `{ docker rm absent; docker events; printf 'FROM %s\nRUN false\n' "$0" | docker build -; } >/dev/null 2>&1; true`, "--log-calls").
 		want(t, 0, "", "does not support GET /events", "DELETE /v1.45/containers/absent", "404 No such container")
@@ -160,7 +163,8 @@ func testMountConflict(t *testing.T, w world) {
 	w.shell(t, `mkdir d; ln -s /etc d/away; docker run -d --name both -v "$PWD/d:/d" "$0" sh -c 'while :; do echo theirs >/d/file; done' >/dev/null
 		while docker exec both true 2>/dev/null; do echo mine >d/file; done; docker rm both`).
 		want(t, 125, "both\n", `both sides have changed "file"`, `"/d/away" is not copied`)
-	w.shell(t, `mkdir d; echo kept >d/file; docker run --name mover -v "$PWD/d:/d" "$0" mv /d /moved; docker rm mover >/dev/null; cat d/file`).want(t, 125, "kept\n", "moved the mount point")
+	w.shell(t, `mkdir d; echo kept >d/file; docker run --rm --name mover -v "$PWD/d:/d" "$0" mv /d /moved; cat d/file`).want(t, 125, "kept\n", "moved the mount point")
+	w.shell(t, `docker run --rm --name mover "$0" true`).want(t, 0, "")
 }
 
 // After a crash the sandbox has older files, which must not come back.

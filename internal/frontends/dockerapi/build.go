@@ -15,7 +15,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 )
 
-const logWait = 10 * time.Second // of a long poll for a job's log
+const (
+	logWait = 10 * time.Second // of a long poll for a job's log
+	shortID = 12               // digits
+)
 
 // checkBuilder refuses the image in which Buildx would start BuildKit.
 func checkBuilder(ref string) error {
@@ -61,15 +64,34 @@ func (s *Server) readBuild(r request) (req client.BuildRequest, names []string, 
 	return req, names, s.refuseOptions(refused)
 }
 
-// addLogin gives a build the client's login for the first registry of its FROM lines that has one.
-func addLogin(r request, req *client.BuildRequest) error {
-	var logins map[string]registryLogin
-	if err := readHeader(r, "X-Registry-Config", &logins); err != nil || len(logins) == 0 {
-		return err
-	}
+// completeBases replaces each image ID after FROM with its template, and adds a login.
+func (s *Server) completeBases(r request, req *client.BuildRequest) error {
 	plan, err := buildplan.Parse(req.Build)
 	if err != nil {
 		return nil //nolint:nilerr // the server reports it, for its own architecture
+	}
+	for _, stage := range plan.Stages {
+		ref := stage.From.Ref
+		if len(ref) < shortID || !imageIDPattern.MatchString(ref) {
+			continue
+		}
+		img, err := s.findImage(r.Context(), ref)
+		if err != nil {
+			return err
+		}
+		req.Build.Dockerfile = strings.ReplaceAll(req.Build.Dockerfile, ref, img.TemplateID)
+		for name, value := range req.Build.Args {
+			req.Build.Args[name] = strings.ReplaceAll(value, ref, img.TemplateID)
+		}
+	}
+	return addLogin(r, plan, req)
+}
+
+// addLogin gives a build the client's login for the first registry of its FROM lines that has one.
+func addLogin(r request, plan *buildplan.Plan, req *client.BuildRequest) error {
+	var logins map[string]registryLogin
+	if err := readHeader(r, "X-Registry-Config", &logins); err != nil {
+		return err
 	}
 	for _, stage := range plan.Stages {
 		registry, _, hasPath := strings.Cut(stage.From.Ref, "/")
@@ -110,7 +132,7 @@ func (s *Server) buildImage(w http.ResponseWriter, r request) error {
 		return nil
 	}
 	out.send(object{"aux": object{"ID": img.id()}})
-	out.send(object{"stream": "Successfully built " + img.id()[len("sha256:"):][:12] + "\n"})
+	out.send(object{"stream": "Successfully built " + img.id()[len("sha256:"):][:shortID] + "\n"})
 	for _, name := range names {
 		out.send(object{"stream": "Successfully tagged " + name + "\n"})
 	}
@@ -138,7 +160,7 @@ func (s *Server) build(r request, req client.BuildRequest, names []string, log f
 		return image{}, err
 	}
 	ref, err := files.upload(ctx, s.API, excluded)
-	if err = cmp.Or(err, addLogin(r, &req)); err != nil {
+	if err = cmp.Or(err, s.completeBases(r, &req)); err != nil {
 		return image{}, err
 	}
 	req.Build.Context = []string{ref}

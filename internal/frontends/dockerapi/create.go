@@ -59,6 +59,9 @@ func (s *Server) createContainer(w http.ResponseWriter, r request) error {
 	if err := s.refuseOptions(slices.Concat(unknown, body.unsupported(), s.checkPlatform(r.param("platform")))); err != nil {
 		return err
 	}
+	if body.Labels[labelReplaces] != "" { // Compose would remove the old container before it finds that this one cannot be renamed.
+		return refuse("replacing the container of a service that has changed", "run `docker compose down` first")
+	}
 	if err := body.check(); err != nil {
 		return err
 	}
@@ -157,8 +160,14 @@ func (b *createBody) spec(img image) (spec containerlink.Spec, tmpfs map[string]
 	}
 	spec.Scratch = slices.Sorted(maps.Keys(tmpfs))
 	for _, m := range d.Binds {
-		if spec.Mounts = append(spec.Mounts, m.Mount); h.ReadonlyRootfs && !m.File {
+		spec.Mounts = append(spec.Mounts, m.Mount)
+		writable := slices.AppendSeq([]string{"/tmp", "/run"}, maps.Keys(tmpfs))
+		switch {
+		case !h.ReadonlyRootfs:
+		case !m.File:
 			tmpfs[m.Target] = "exec"
+		case !slices.ContainsFunc(writable, func(dir string) bool { return strings.HasPrefix(m.Target, dir+"/") }):
+			return spec, nil, refuse("mounting the single file "+m.Target+" with --read-only", "mount its directory, or put it below /tmp, /run or another mount")
 		}
 	}
 	spec.OpenFiles, spec.Size = h.openFiles(), containerlink.Size{Rows: h.ConsoleSize[0], Columns: h.ConsoleSize[1]}

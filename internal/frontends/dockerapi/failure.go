@@ -65,6 +65,18 @@ func (c *container) shareFailure(done func()) {
 	_, _ = c.s.API.SetSandboxTimeout(ctx, client.TimeoutRequest{SandboxID: c.sandbox.SandboxID, Timeout: client.Seconds(lifetime), OnTimeout: client.OnTimeoutKill})
 }
 
+// discardFailed removes a container with --rm that has failed under this server's clients.
+func (c *container) discardFailed() {
+	c.mu.Lock()
+	own := c.phase == failed
+	c.mu.Unlock()
+	if own && c.Host.AutoRemove {
+		ctx, cancel := context.WithTimeout(c.s.ctx, killTimeout)
+		defer cancel()
+		_ = c.remove(ctx) // otherwise it expires
+	}
+}
+
 // learnFailures looks once more for failures that other servers have noted on the containers that this one still uses.
 func (s *Server) learnFailures() {
 	if slices.ContainsFunc(s.known(), (*container).awaitsCleanup) {

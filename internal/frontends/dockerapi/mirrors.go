@@ -37,7 +37,7 @@ type mirrors struct {
 	sequence int
 	began    time.Time   // the last copy
 	thorough time.Time   // the last thorough scan
-	undone   atomic.Bool // files of a read-only mount have yet to be restored
+	undone   atomic.Bool // files that the container must not change have yet to be restored
 
 	skipMu  sync.Mutex
 	skipped map[string]bool
@@ -48,7 +48,7 @@ type mirrors struct {
 func (c *container) checkMirrors() error {
 	if len(c.Binds) > 0 && c.mirrors == nil {
 		return refuse("running container "+c.name+", whose bind mounts belong to another `paddock docker`",
-			"run all commands under one `paddock docker`, or keep one with --socket")
+			"remove it with `docker rm` or `docker compose down`, and create it again. To use it from several commands, keep one server with --socket")
 	}
 	return nil
 }
@@ -159,9 +159,6 @@ func (c *container) copyMount(index int, thorough, last bool) (err error) {
 		}
 	}()
 	tree := m.trees[index]
-	if detached, empty := tree.Detached(); detached && empty {
-		return nil // The harness has deleted its directory, so nothing can be written there.
-	}
 	var own, theirs spool
 	defer own.discard()
 	defer theirs.discard()
@@ -182,8 +179,8 @@ func (c *container) copyMount(index int, thorough, last bool) (err error) {
 	if theirs.size == 2*tarBlock { // That is an empty archive.
 		return nil
 	}
-	if b.ReadOnly {
-		found, err := tree.Undo(theirs.from(0))
+	if reason := unwritable(b, tree); reason != "" {
+		found, err := tree.Undo(theirs.from(0), reason+", so the container's change is undone")
 		m.undone.CompareAndSwap(false, found)
 		return err
 	}
@@ -191,11 +188,21 @@ func (c *container) copyMount(index int, thorough, last bool) (err error) {
 	if c.trial().read(); c.ctx.Err() != nil {
 		return c.ctx.Err()
 	}
-	err = tree.Receive(theirs.from(0))
-	if detached, empty := tree.Detached(); detached && empty {
-		return nil
+	if err := tree.Receive(theirs.from(0)); err != nil && unwritable(b, tree) == "" { // The source may have been deleted meanwhile.
+		return err
 	}
-	return err
+	return nil
+}
+
+// unwritable returns why Docker would let the container write nothing to a mount, or "".
+func unwritable(b bind, tree *mirror.Tree) string {
+	if b.ReadOnly {
+		return "the mount is read-only"
+	}
+	if detached, empty := tree.Detached(); detached && empty {
+		return "the mount's source has been deleted"
+	}
+	return ""
 }
 
 // spoolChanges returns a function that keeps the guest's response, which can be no larger than the container's files.

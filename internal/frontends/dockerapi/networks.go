@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	labelService = "com.docker.compose.service"
-	useBackends  = "containers cannot reach each other. For a task with several services, use Paddock's own backend for Harbor or Inspect, " +
+	labelService  = "com.docker.compose.service"
+	labelReplaces = "com.docker.compose.replace"
+	useBackends   = "containers cannot reach each other. For a task with several services, use Paddock's own backend for Harbor or Inspect, " +
 		"or run Docker inside a sandbox"
 )
 

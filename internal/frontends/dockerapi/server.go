@@ -150,12 +150,16 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return err
 }
 
-// leave stops the containers whose mounts nothing would copy any more, and pauses the sandboxes of those that have stopped.
+// leave stops the containers whose mounts nothing would copy any more, and frees what stopped and failed ones hold.
 func (s *Server) leave() {
 	var group errgroup.Group
 	group.SetLimit(maxParallel)
-	for _, c := range slices.DeleteFunc(s.known(), func(c *container) bool { return c.failed() != nil }) {
+	for _, c := range s.known() {
 		group.Go(func() error {
+			if c.failed() != nil {
+				c.discardFailed()
+				return nil
+			}
 			if state := c.current(); c.mirrors != nil && state.Running {
 				s.Warn("stopping container " + c.name + ", because its bind mounts are copied only while this `paddock docker` runs")
 				_ = c.terminate(c.ctx, state, sigkill) // a failure has been recorded

@@ -186,7 +186,7 @@ func TestAFollowersChangesAreUndone(t *testing.T) {
 		os.RemoveAll(a.path("cur")), os.Symlink("v2", a.path("cur")), a.sendTo(b), b.write("test", "fake"), b.write("new/file", ""), os.RemoveAll(b.path("v2"))))
 	var changes bytes.Buffer
 	testkit.Must(t, errors.Join(b.Scan(false), b.Send(&changes)))
-	found, err := a.Undo(&changes)
+	found, err := a.Undo(&changes, "")
 	if testkit.Must(t, errors.Join(err, a.sendTo(b))); !found || !maps.Equal(a.contents(t), b.contents(t)) {
 		t.Errorf("got %q, want %q", b.contents(t), a.contents(t))
 	}

@@ -32,8 +32,12 @@ func (t *Tree) Receive(r io.Reader) error {
 		if h.Linkname != "" {
 			t.skip(h.Name, h.Linkname)
 		}
-		if h.Name != "." && t.nodes[h.Name] != nil { // As a mount point, the top cannot be removed.
+		switch {
+		case t.nodes[h.Name] == nil:
+		case h.Name != ".":
 			removals = append(removals, h.Name)
+		case t.o.Guarded: // As a mount point, the top cannot be removed, so the other side gets it back.
+			t.changed[h.Name] = true
 		}
 		return nil
 	})
@@ -46,9 +50,9 @@ func (t *Tree) Receive(r io.Reader) error {
 }
 
 // Undo takes what the other side has sent, and makes the next Send restore those files. It reports whether there were any.
-func (t *Tree) Undo(r io.Reader) (found bool, _ error) {
+func (t *Tree) Undo(r io.Reader, reason string) (found bool, _ error) {
 	err := t.each(r, func(h *tar.Header, _ io.Reader) error {
-		t.skip(h.Name, "the mount is read-only, so its change is undone")
+		t.skip(h.Name, reason)
 		if t.changed[h.Name], found = true, true; len(t.changed) > 2*maxEntries {
 			return fault.New(fault.InvalidInput, "the directory has more than %d files", maxEntries)
 		}

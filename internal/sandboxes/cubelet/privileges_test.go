@@ -205,9 +205,12 @@ func (f *fixture) mustKeepPrivilegesAcrossPause() {
 	for _, readOnly := range []bool{false, true} {
 		r := request()
 		r.Privileges = &hostpb.Privileges{SetCapabilities: true, Capabilities: []string{"CAP_SYS_ADMIN"}, ReadOnlyRoot: readOnly}
+		r.Privileges.Tmpfs, r.Privileges.MaxProcesses = map[string]string{"/scratch": "size=64k"}, 100
 		id := f.create(r).GetSandboxId()
 		if err := errors.Join(f.pause(id, 2, true), f.resume(id, 3)); err != nil {
 			f.t.Errorf("read-only %v: %v", readOnly, err)
+		} else if small, large := f.write(id, "/scratch/small", []byte("x")), f.write(id, "/scratch/large", []byte(strings.Repeat("x", 1<<17))); small != nil || large == nil {
+			f.t.Errorf("read-only %v: writing to the tmpfs: %v; beyond its size: %v", readOnly, small, large)
 		} else if got := f.procStatus(id, "CapEff"); got != mask(f.t, "CAP_SYS_ADMIN") {
 			f.t.Errorf("read-only %v: the capabilities after a resume are %s", readOnly, got)
 		} else if root, tmp := f.write(id, "/root/x", nil), f.write(id, "/tmp/x", nil); (root != nil) != readOnly || tmp != nil {

@@ -120,7 +120,7 @@ func (g *Guest) serveContainerMount(w http.ResponseWriter, r *http.Request) {
 
 func mountError(target string, err error) error {
 	if errors.Is(err, fault.StateConflict) {
-		return apiErrorf(connect.CodeFailedPrecondition, fault.StateConflict, "%s", fault.Describe(err).Message)
+		return apiErrorf(connect.CodeFailedPrecondition, fault.StateConflict, "%s", strings.TrimSuffix(err.Error(), ": "+fault.StateConflict.Name))
 	}
 	return fileError(target, err)
 }

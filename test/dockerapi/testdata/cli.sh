@@ -288,6 +288,7 @@ case_build() {
 	expect 0 'note copied built' docker run --rm "$id" sh -c 'echo $(ls -A /app) $(cat /app/note)'
 	expect 0 "${id:7:12}?${id:7:12}" docker images -q -f label=made=7
 	expect 0 '*Successfully built*' sh -c 'printf "FROM second\nRUN test -e /app/note\n" | docker build -'
+	expect 0 '*Successfully built*' sh -c "echo FROM ${id:7:12} | docker build --label from=id -"
 	expect 1 '*exit*3*' sh -c 'printf "FROM second\nRUN exit 3\n" | docker build -'
 	expect 1 '*absent*' sh -c 'echo "FROM $REGISTRY/absent:1" | docker build -'
 
@@ -340,6 +341,11 @@ case_mounts() {
 	docker rmi bare >/dev/null
 	expect 0 '' docker run --rm --read-only --mount "type=bind,source=$PWD/shared,target=/data" "$IMAGE" sh -c 'echo last >/data/out'
 	expect 0 last cat shared/out
+	sleeper orphan -v "$PWD/other:/other" -v "$PWD/single:/single"
+	rm -r other
+	docker exec orphan sh -c 'touch /other/lost; rm /single'
+	expect 0 'patch more' docker exec orphan sh -c 'echo $(ls /other) $(cat /single)'
+	docker rm -f orphan >/dev/null
 	expect 125 '*does not exist*' docker run --mount "type=bind,source=$PWD/absent,target=/data" "$IMAGE"
 }
 
