@@ -62,6 +62,7 @@ func TestFailuresAreNoWrongAnswers(t *testing.T) {
 		{"host-lost", fails, func(t *testing.T, c *cluster.Cluster, s client.Sandbox) {
 			c.Process(s.HostID).Kill()
 			killRuntime(t, s)
+			must(t, os.RemoveAll(filepath.Join(c.Dir, s.HostID, "cubelet", "sandboxes", s.SandboxID))) // Its disk is lost too.
 			testkit.EventuallySucceeds(t, "the removal of the silent host", func() error { return c.Master.RemoveHost(t.Context(), s.HostID, true) })
 		}},
 	} {

@@ -39,15 +39,17 @@ class Library(unittest.TestCase):
         self.assertEqual(out, b"a\nb")
 
     def test_large_output_is_whole(self) -> None:
+        line = "x" * 99
         for size, remove in (600_000, True), (12_000_000, True), (12_000_000, False):
-            out = client.containers.run(IMAGE, ["sh", "-c", f"yes 123456789 | head -c {size}"], remove=remove, name="loud")
-            self.assertTrue(out == b"123456789\n" * (size // 10), f"{len(out)} of {size} bytes arrived")
+            out = client.containers.run(IMAGE, ["sh", "-c", f"yes {line} | head -c {size}"], remove=remove, name="loud")
+            self.assertTrue(out == f"{line}\n".encode() * (size // 100), f"{len(out)} of {size} bytes arrived")
         client.containers.get("loud").remove()
 
     def test_clients_that_leave_give_up_their_places(self) -> None:
         for _ in range(300):
             attached = client.api.attach_socket(self.box.id, {"stdout": 1, "stream": 1})
             attached._sock.shutdown(socket.SHUT_RDWR)
+            attached._sock.close()
         self.assertEqual(self.box.logs(), b"")
 
     def test_standard_fields(self) -> None:
