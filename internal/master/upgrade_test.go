@@ -158,3 +158,22 @@ func TestUnknownSecurityFieldsAreRefused(t *testing.T) {
 		t.Errorf("%+v", created.Envelope)
 	}
 }
+
+// A host of the previous release would drop them from a paused sandbox that moves to it.
+func TestTmpfsAndProcessLimitsWaitForTheEndOfAnUpgrade(t *testing.T) {
+	t.Parallel()
+	r, _ := sharedRig(t, sqlite(t))
+	create := func(c client.Container) error {
+		return errOf(r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "app", Containers: []client.Container{c}}))
+	}
+	tmpfs, limit := client.Container{Tmpfs: map[string]string{"/scratch": ""}}, client.Container{MaxProcesses: 50}
+	must(t, create(tmpfs))
+	must(t, create(limit))
+	r.update(func(ctx context.Context, tx *store.Tx) error {
+		_, err := tx.Exec(ctx, `UPDATE installation SET finalized_step = 48`)
+		return err
+	})
+	refused(t, create(tmpfs), fault.UpgradeNotFinalized)
+	refused(t, create(limit), fault.UpgradeNotFinalized)
+	must(t, create(client.Container{Hostname: "box"}))
+}

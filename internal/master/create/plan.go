@@ -153,7 +153,7 @@ func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
 		return err
 	}
 	err := cmp.Or(spec.CheckIdlePause(p.req), p.checkDownloads(ctx, tx), p.checkSize(ctx, tx), p.checkMergedSecurity(ctx, tx),
-		egress.CheckUpgrade(ctx, tx, p.spec.Egress))
+		p.checkConfinement(ctx, tx), egress.CheckUpgrade(ctx, tx, p.spec.Egress))
 	if err != nil {
 		return err
 	}
@@ -189,6 +189,14 @@ func (p *plan) checkMergedSecurity(ctx context.Context, tx *store.Tx) error {
 		Code: fault.Unsupported, Message: "both the template and the request set a user or privileges, which the previous release cannot combine",
 		Remedy: "ask the operator to finish the upgrade with `paddock upgrade finalize`",
 	}
+}
+
+// checkConfinement rejects a tmpfs or a process limit while a host of 0.6.0 may run, which would drop them from a sandbox that moves to it.
+func (p *plan) checkConfinement(ctx context.Context, tx *store.Tx) error {
+	if len(p.spec.Privileges.GetTmpfs()) == 0 && p.spec.Privileges.GetMaxProcesses() == 0 {
+		return nil
+	}
+	return installdb.RequireCurrent(ctx, tx, "tmpfs and max_processes")
 }
 
 func (p *plan) templateName() string {

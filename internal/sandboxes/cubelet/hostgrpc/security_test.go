@@ -46,14 +46,14 @@ func TestUnknownSecurityFieldsAreRefused(t *testing.T) {
 	}
 }
 
-// Hosts of version 0.3.0 ignore unknown fields, and may return after an upgrade is finalized.
-func TestHostsOfEveryRollingReleaseKnowTheSecurityFields(t *testing.T) {
-	known := map[protoreflect.Name]int{"Egress": 8, "InjectRule": 5, "EgressSecrets": 4, "Resolver": 3, "Privileges": 4, "HostMount": 3, "VolumeMount": 5, "ReadOnlyVolume": 3, "Downloads": 2}
+// A host of the previous release refuses a new field in a create, but does not see it in a saved sandbox that moves there.
+func TestNewSecurityFieldsAreNoticed(t *testing.T) {
+	known := map[protoreflect.Name]int{"Egress": 8, "InjectRule": 5, "EgressSecrets": 4, "Resolver": 3, "Privileges": 6, "HostMount": 3, "VolumeMount": 5, "ReadOnlyVolume": 3, "Downloads": 2}
 	fields := map[protoreflect.Name]int{}
 	for name := range SecurityMessages {
 		fields[name] = hostpb.File_paddock_host_v1_host_proto.Messages().ByName(name).Fields().Len()
 	}
 	if !maps.Equal(fields, known) {
-		t.Errorf("the security messages have %v fields, and had %v: send a new one only to hosts that register it, as egress.CheckHost does, then update this table", fields, known)
+		t.Errorf("the security messages have %v fields, and had %v: let a new one wait for installdb.RequireCurrent, then update this table", fields, known)
 	}
 }
