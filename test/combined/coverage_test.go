@@ -37,6 +37,7 @@ var excuses = []struct{ pattern, reason string }{
 	{`create Containers.Security.(Privileged|Capabilities.AddAmbient)`, "always refused"},
 	{`create Containers.Security.Capabilities.MicroVMOnly`, "the hosts have only gVisor"},
 	{`create Containers.NoStart`, "each sandbox here runs a web server as its start command; see test/dockerapi"},
+	{`POST /cube/sandbox/commit image`, "replaces that start command; see test/dockerapi"},
 	{`create (Throwaway|NamedVolumes.Downloads.InternetByDefault)`, "see test/crashes and test/defaults"},
 	{`POST /cube/volume/merge.*|create NamedVolumes.SizeBytes`, "needs real downloads; test/incidents does it under a quota and with restarts"},
 	{`create Containers.DNS.Servers`, "needs a resolver; see test/egress"},
