@@ -156,24 +156,28 @@ func (s *Server) leave() {
 	group.SetLimit(maxParallel)
 	for _, c := range s.known() {
 		group.Go(func() error {
-			if c.failed() != nil {
-				c.discardFailed()
-				return nil
-			}
-			if state := c.current(); c.mirrors != nil && state.Running {
-				s.Warn("stopping container " + c.name + ", because its bind mounts are copied only while this `paddock docker` runs")
-				_ = c.terminate(c.ctx, state, sigkill) // a failure has been recorded
-				if c.Host.AutoRemove {
-					_ = c.await(c.ctx, func() bool { return c.phase == removed })
-				}
-			}
-			if state := c.current(); !state.Running && state.Exits > 0 {
-				c.restNow()
-			}
+			c.leave()
 			return nil
 		})
 	}
 	_ = group.Wait() // never fails
+}
+
+func (c *container) leave() {
+	if c.failed() != nil {
+		c.discardFailed()
+		return
+	}
+	if state := c.current(); c.mirrors != nil && state.Running {
+		c.s.Warn("stopping container " + c.name + ", because its bind mounts are copied only while this `paddock docker` runs")
+		_ = c.terminate(c.ctx, state, sigkill) // a failure has been recorded
+		if c.Host.AutoRemove {
+			_ = c.await(c.ctx, func() bool { return c.phase == removed })
+		}
+	}
+	if state := c.current(); !state.Running && state.Exits > 0 {
+		c.restNow()
+	}
 }
 
 // track makes Serve wait until done is called, unless it is already waiting.
