@@ -36,7 +36,8 @@ func (c *container) openReader(history bool) (*logReader, error) {
 	}
 	c.observe(l.State)
 	// A reader that waits for a start must not delay a removal. After that start, the guest's own count covers it.
-	if l.counted = l.State.Running || l.Position < l.End; l.counted {
+	l.counted = l.State.Running || l.Position < l.End
+	if l.counted {
 		c.update(func() { c.readers++ })
 	}
 	l.stopRenewing = periodic.Start(c.ctx, readerRenewal, func(ctx context.Context) {
@@ -51,7 +52,7 @@ func (l *logReader) close() {
 	_, _ = l.c.change(l.c.ctx, containerlink.PathClose, containerlink.Read{Reader: l.id}) // later calls report a failure
 }
 
-// uncount says that the reader has fetched all output that there is, for now.
+// uncount says that the reader has fetched all of the output so far.
 func (l *logReader) uncount() {
 	if l.counted {
 		l.counted = false

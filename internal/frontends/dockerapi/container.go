@@ -174,7 +174,8 @@ func (c *container) fail(cause error) (err error) {
 			return
 		}
 		// A server that only looks on may have lost its own connection, which says nothing about the container.
-		if c.cause = cause; c.phase == failed {
+		c.cause = cause
+		if c.phase == failed {
 			c.s.recordFailure(c.name, cause)
 			if _, shared := errors.AsType[sharedError](cause); !shared {
 				go c.shareFailure(c.s.track())

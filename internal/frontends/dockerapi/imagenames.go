@@ -71,7 +71,7 @@ func (s *Server) tagImage(w http.ResponseWriter, r request) error {
 	return reply(w, http.StatusCreated, nil)
 }
 
-// removeImage removes a name, and the image with its last one. It never deletes a template that somebody has built or named in another way.
+// removeImage removes a name, and the image with its last one. It never deletes a template that was built or named outside Docker's API.
 func (s *Server) removeImage(w http.ResponseWriter, r request) error {
 	ctx := r.Context()
 	img, err := s.findImage(ctx, r.ref)

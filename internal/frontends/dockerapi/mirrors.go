@@ -44,7 +44,7 @@ type mirrors struct {
 }
 
 // checkMirrors refuses to run anything in a container whose mounts another server copies. Their paths are those of that
-// server's machine, and a container that somebody else has created must not choose files on this one.
+// server's machine, and a container that another server has created must not choose files on this one.
 func (c *container) checkMirrors() error {
 	if len(c.Binds) > 0 && c.mirrors == nil {
 		return refuse("running container "+c.name+", whose bind mounts belong to another `paddock docker`",

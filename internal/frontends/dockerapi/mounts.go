@@ -47,7 +47,8 @@ func parseBind(text string) (m mountOption) {
 		return mountOption{Type: "volume", Target: text}
 	}
 	m = mountOption{Type: "bind", Source: drive + parts[0], Target: parts[1]}
-	if m.BindOptions.CreateMountpoint = true; !filepath.IsAbs(m.Source) {
+	m.BindOptions.CreateMountpoint = true
+	if !filepath.IsAbs(m.Source) {
 		m.Type = "volume"
 	}
 	for option := range strings.SplitSeq(strings.Join(parts[2:], ""), ",") {

@@ -126,7 +126,8 @@ func (s *Server) join(ctx context.Context, name string, body *createBody) (membe
 	if err != nil {
 		return "", nil, err
 	}
-	if body.internal = n.Internal; n.Internal && len(body.HostConfig.PortBindings) > 0 {
+	body.internal = n.Internal
+	if n.Internal && len(body.HostConfig.PortBindings) > 0 {
 		return "", nil, refuse("published ports on an internal network", "leave them out")
 	}
 	id := networkID(n.Name)[:32]

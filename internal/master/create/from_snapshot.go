@@ -61,7 +61,8 @@ func (p *plan) inherit() error {
 	p.networkFrom.current = was.Current
 	r, asked := &p.req, p.req
 	if len(r.Containers) == 0 {
-		if r.Containers = was.Containers; len(r.Containers) == 1 {
+		r.Containers = was.Containers
+		if len(r.Containers) == 1 {
 			r.Containers[0].Hostname = ""
 		}
 	} else {

@@ -101,7 +101,8 @@ func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (templ
 		build, owner = k.FromImageRequest, n.Tenant
 		build.RequestID, build.Alias, build.SourceImageRef, build.EnvdSHA256, build.Priority, build.DistributionScope = req.RequestID, req.Alias, client.SnapshotRefPrefix+string(n.ID), "", 0, nil
 		build.Build, build.WritableLayerSize = nil, cmp.Or(was.WritableLayerSize, build.WritableLayerSize)
-		if build.Commit = req.Image; req.Image != nil && build.Overrides != nil {
+		build.Commit = req.Image
+		if req.Image != nil && build.Overrides != nil {
 			o := build.Overrides
 			o.Command, o.Args, o.Envs, o.WorkingDir, o.Probe = nil, nil, nil, "", nil
 		}
